@@ -42,8 +42,9 @@ export const INSTANT: OptionType<Date | number> = {
   accepts: (value) => NUMBER.accepts(value) || kindOf(value) === "Date",
 };
 
-export const ADDRESS: OptionType<string> = {
-  expected: "a URL",
+/** A string, or a `URL`, which stands for its text. */
+export const STRING_OR_URL: OptionType<string> = {
+  ...STRING,
   accepts: (value) => STRING.accepts(value) || STRING.accepts(Object(value).href),
 };
 

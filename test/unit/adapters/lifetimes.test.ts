@@ -146,3 +146,17 @@ test("a session's ttlMs of 0, as from an empty variable, is refused", () => {
   expect(() => haloSessionDriver({ halo, ttlMs: Number("") })).toThrow("ttlMs is 0");
   expect(() => sessions(halo, Number(""))).toThrow("ttlMs is 0");
 });
+
+test.for([undefined, null])("unstorage: an item's ttl of %s keeps the lifetime of setItems", async (ttl) => {
+  const halo = createTestHalo();
+  await storage(halo).setItems([{ key: "k", value: "v", options: { ttl } }], { ttl: 60 });
+  expect(await countIn(halo)).toBe(1);
+  halo.clock.advance(61_000);
+  expect(await countIn(halo)).toBe(0);
+});
+
+test("React Router: a new session whose values are all undefined is not stored", async () => {
+  const halo = createTestHalo();
+  await sessions(halo).createData({ returnTo: undefined });
+  expect(await countIn(halo)).toBe(0);
+});

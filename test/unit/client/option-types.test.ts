@@ -13,7 +13,7 @@ import { haloIncrementalCache } from "../../../client/adapters/opennext.ts";
 import { haloSessionStorage } from "../../../client/adapters/react-router.ts";
 import unstorageDriver from "../../../client/adapters/unstorage.ts";
 import { Halo, HaloInvalidRequestError, type Json, op, text } from "../../../client/index.ts";
-import { migrateKV } from "../../../client/kv/index.ts";
+import { haloKV, migrateKV } from "../../../client/kv/index.ts";
 import { known } from "../../../client/options/known.ts";
 import { NUMBER, STRING } from "../../../client/options/option-types.ts";
 import { signUrl } from "../../../client/signing.ts";
@@ -145,8 +145,38 @@ describe.for(ENTRY_POINTS)("%s", ([, valid, use]) => {
   });
 });
 
+test.for<[string, object, Use]>([
+  ["a condition", { ifAbsent: true }, (halo, options) => halo.setMany([["k", 1]], options)],
+  ["a namespace", { namespace: "acme" }, (halo, options) => halo.set("k", 1, options)],
+  ["a misnamed lifetime", { ttl: 60 }, (halo, options) => halo.set("k", 1, options)],
+])("%s that the method does not take is refused, even if it is inherited", async ([what, inherited, use]) => {
+  await expectRefusal(use, Object.create(inherited), what);
+});
+
+test.for<[string, Use]>([
+  ["increment", (halo, options) => haloKV(halo).increment("k", 1, options)],
+  ["compareAndSet", (halo, options) => haloKV(halo).compareAndSet("k", null, "v", options)],
+])("KV's %s refuses unknown options, and keeps KV's nulls and coercions", async ([what, use]) => {
+  for (const odd of [{ ttl: 60 }, Promise.resolve({ expirationTtl: 60 })]) await expectRefusal(use, odd, what);
+  for (const valid of [null, { expirationTtl: "60" }]) expect((await attempt(use, valid)).error).toBeUndefined();
+});
+
+test("a URL stands for its text in a range of keys", async () => {
+  const halo = createTestHalo();
+  await halo.setMany(Object.entries({ "https://a.test/1": 1, "https://b.test/1": 2 }));
+  expect(await halo.count({ prefix: new URL("https://a.test/") as Json })).toBe(1);
+});
+
+test.for([{ signingKey: undefined }, { origin: "a.test" }])("signUrl names what is wrong with %o", async (wrong) => {
+  await expect(signUrl({ ...TO_SIGN, ...wrong } as Json)).rejects.toThrow(`${Object.keys(wrong)} is`);
+});
+
 class Fields {
   readonly ifAbsent = true;
+
+  get label(): string {
+    return "a getter that is not an option";
+  }
 }
 
 test.for<[string, () => object | Promise<object>]>([
