@@ -37,6 +37,11 @@ const CONCURRENT_BYTES_MAX = 1_048_576;
 /** The pause before a second comparison. It gives a write that has reached KV the time to set its marker. */
 const RECHECK_MS = 1_000;
 const EXAMPLES_MAX = 10;
+/**
+ * How long an interrupted run can be resumed. It is over a day, so that a large run can continue after KV's daily limits
+ * have been reset.
+ */
+const RESUME_MS = 26 * 3_600_000;
 
 /** A job of a migration between Workers KV and Halo. */
 export interface KVJob {
@@ -78,7 +83,7 @@ export interface KVMigrationStatus {
    * is false.
    */
   readonly read: KVMigration["read"];
-  /** Whether a backfill has ended without differences or failures. */
+  /** Whether a backfill has ended without differences or failures, and no later one with `read: "kv"` has found any. */
   readonly isBackfilled: boolean;
   /** Whether Halo may lack writes that KV has. The job `repair` copies them. */
   readonly hasMissedWrites: boolean;
@@ -90,6 +95,10 @@ type PassName = "repair" | "repair-kv" | "copy" | "export" | "export-missing" | 
 
 interface Saved {
   readonly read: KVMigration["read"];
+  /** The wait with which the run began, in milliseconds. */
+  readonly waitMs: number;
+  /** When the next step is due, in milliseconds since the Unix epoch: after the last step, or at the end of a wait. */
+  readonly dueAt: number;
   readonly progress: KVProgress;
 }
 
@@ -128,7 +137,7 @@ const NO_COUNTS = { copied: 0, exported: 0, failed: 0, equal: 0, skipped: 0, dif
 
 /**
  * Runs the next step of a job, and returns its progress. Call it until `pass` is `done`; the call after that starts a new
- * run. `npx halo-cache kv` does so for a binding.
+ * run. `npx halo-cache kv` does so for a binding. A run also starts again after a pause of 26 hours, or if `waitMs` grows.
  *
  * Like every part of a {@link KVMigration}, this function is experimental.
  *
@@ -156,7 +165,9 @@ export async function migrateKV(halo: Halo, options: KVMigration, job: KVJob): P
   const passes = checkedPasses(job, migration);
   const key = `${migration.store.name}/${job.name}${job.repair ? "-repair" : ""}`;
   const { read } = migration;
+  const { waitMs = KV_STALE_MS } = job;
   const saved = job.restart ? undefined : await migration.records.get<Saved>(key, json);
+  const resumed = saved !== undefined && isResumable(saved, read, waitMs) ? saved : undefined;
   const start = {
     pass: passes[0] ?? "done",
     startedAt: Date.now(),
@@ -165,20 +176,26 @@ export async function migrateKV(halo: Halo, options: KVMigration, job: KVJob): P
     counts: NO_COUNTS,
     examples: [],
   };
-  // Resumes a run only in the phase in which it was saved. A run of another phase has not seen the writes between its
-  // interruption and the deployment.
-  const before = saved?.read === read ? saved.progress : start;
+  const before = resumed?.progress ?? start;
   // An export would overwrite a missed write with Halo's older entry.
   if (before.pass.startsWith("export") && (await hasMissedWrites(migration)))
     throw new TypeError("Halo has missed writes that KV has. Run `npx halo-cache kv repair` first.");
   const { isComplete, ...after } = await step(migration, job, before);
   const isClean = (after.examples ?? before.examples).length === 0;
+  // Withdraws an earlier success at the first difference, because the run may never reach its end. With `read: "halo"`
+  // the record stays, because KV may be the store that is behind.
+  if (!isClean && job.name === "backfill" && options.read === "kv") await migration.gate.revokeBackfill();
   const hasGoneBack = isClean && job.name === "reconcile" && options.read === "kv";
   const rest = passes.slice(passes.indexOf(before.pass) + 1).filter((pass) => pass !== "confirm" || hasGoneBack);
   const next = { pass: rest[0] ?? "done", keys: 0, cursor: "", wait: undefined };
   const progress: KVProgress = { ...before, ...after, ...(isComplete && next) };
   if (progress.pass !== "done") {
-    await migration.records.set(key, { read, progress } satisfies Saved, json);
+    const dueAt = progress.wait?.endsAt ?? Date.now();
+    await migration.records.set(
+      key,
+      { read, waitMs: resumed?.waitMs ?? waitMs, dueAt, progress } satisfies Saved,
+      json,
+    );
     return progress;
   }
   if (job.name !== "reconcile") await migration.gate.expireKVCheck();
@@ -186,6 +203,16 @@ export async function migrateKV(halo: Halo, options: KVMigration, job: KVJob): P
   else if (isClean && job.name === "backfill") await migration.gate.recordBackfill();
   await migration.records.delete(key);
   return progress;
+}
+
+/**
+ * Whether the finished steps of a saved run still count. They do not in these cases:
+ * - The phase has changed. The run has not seen the writes between its interruption and the deployment.
+ * - The caller asks for a longer wait. The run may have read old values from KV's caches.
+ * - The run was abandoned. Code may have written only to KV since, to keys that the run has already compared.
+ */
+function isResumable(saved: Saved, read: KVMigration["read"], waitMs: number): boolean {
+  return saved.read === read && saved.waitMs >= waitMs && Date.now() - saved.dueAt < RESUME_MS;
 }
 
 /**

@@ -1,7 +1,7 @@
 // The races of a migration between Workers KV and Halo. client/kv/migration.ts and key-sync.ts name each of them.
 
 import { describe, expect, test } from "vitest";
-import { finishKVMigration, haloKV } from "../../../client/kv/index.ts";
+import { finishKVMigration, haloKV, kvMigrationStatus } from "../../../client/kv/index.ts";
 import { hasMigrationRecords } from "../../../client/kv/jobs.ts";
 import { KV_MIGRATION_NAMESPACE } from "../../../common/keys/kv-namespace.ts";
 import { createWorld, now, pass } from "./world.ts";
@@ -136,6 +136,49 @@ describe("the backfill", () => {
     expect(await step({ ...job, restart: true })).toMatchObject({ pass: "repair", keys: 0 });
     expect(await run(job)).toEqual({ copied: 30, equal: 230 });
     expect((await onlyHalo.list()).keys).toHaveLength(230);
+  });
+
+  test("starts again 26 hours after its last step, and finds what KV alone has got since", async () => {
+    const { kv, run, runUntil } = await createWorld({ role: "admin" });
+    await runUntil("compare-halo", BACKFILL);
+    await kv.put("role", "banned");
+    pass(26 * 3_600);
+    expect(await run(BACKFILL)).toEqual({ different: 1, examples: ["role"] });
+  });
+
+  test("may span several days, and may wait for longer than it may pause", async () => {
+    const { step, runUntil } = await createWorld(manyKeys(230));
+    const job = { ...BACKFILL, waitMs: 48 * 3_600_000 };
+    const { startedAt } = await step(job);
+    pass(48 * 3_600);
+    expect(await step(job)).toMatchObject({ pass: "repair", startedAt });
+    await runUntil("copy", job);
+    for (const keys of [100, 200]) {
+      pass(26 * 3_600 - 1);
+      expect(await step(job)).toMatchObject({ pass: "copy", keys, startedAt });
+    }
+  });
+
+  test.each(["wait", "compare"] as const)("takes a longer wait after an interruption in the pass %s", async (name) => {
+    const { step, runUntil } = await createWorld({ a: "1" });
+    await runUntil(name, BACKFILL);
+    expect(await step({ ...BACKFILL, waitMs: 600_000 })).toMatchObject({ wait: { leftMs: 600_000 } });
+    pass(100);
+    for (const waitMs of [undefined, 600_000])
+      expect(await step({ ...BACKFILL, waitMs })).toMatchObject({ wait: { leftMs: 500_000 } });
+  });
+
+  test.each([
+    ["kv", "banned", false],
+    ["kv", "admin", true],
+    ["halo", "banned", true],
+  ] as const)("with read %s, and the role %s in KV, leaves an earlier success at %s", async (read, role, isKept) => {
+    const { halo, kv, optionsOf, run, step } = await createWorld({ role: "admin" });
+    await run(BACKFILL);
+    await kv.put("role", role);
+    pass(3_600);
+    while ((await step({ ...BACKFILL, waitMs: 0 }, read)).pass !== "compare-halo");
+    expect((await kvMigrationStatus(halo, optionsOf(read))).isBackfilled).toBe(isKept);
   });
 
   test("does not report a write that has reached KV and is on its way to Halo", async () => {
