@@ -37,6 +37,13 @@ export interface Report {
   readonly back: string | null;
 }
 
+/**
+ * The last step for a service binding. A backfill from an old checkout would otherwise still reach the stale namespace.
+ * The advice is conditional, because the binding no longer names its KV binding in phase 4.
+ */
+const LAST_STEP_OF_SERVICE =
+  "if Halo's Worker still binds the old KV namespace, remove that binding, and deploy that Worker; otherwise nothing is left to do";
+
 /** Without a name, shows every KV binding of the configuration. */
 export async function showStatus(session: Session, name: string | undefined): Promise<void> {
   const { out, options } = session;
@@ -96,7 +103,7 @@ export function reportOf(
     return { ...common, phase: 0, summary: "only KV is used", forwards, back: null };
   }
   if (state === "markers-left" || state === "halo-only") {
-    const last = listed === undefined ? "nothing is left to do" : lastStepOf(binding, listed);
+    const last = listed === undefined ? LAST_STEP_OF_SERVICE : lastStepOf(binding, listed);
     const forwards = state === "halo-only" ? last : `${run("kv finish")} to remove the markers`;
     // The way back begins with `kv finish`. A leftover marker says that KV has the key, so a reconciliation would not
     // export that key to the new namespace.

@@ -389,7 +389,7 @@ test.each([
   [{ read: "halo", isBackfilled: true, hasMissedWrites: true }, 2, "kv", "kv repair A", "kv repair A"],
   [{ read: "halo", isBackfilled: true }, 3, "halo", 'remove "read"', "kv reconcile A"],
   ["markers-left", 4, "halo", "kv finish A", "new, empty KV namespace"],
-  ["halo-only", 4, "halo", "nothing is left to do", "new, empty KV namespace"],
+  ["halo-only", 4, "halo", "Halo's Worker still binds the old KV namespace, remove", "new, empty KV namespace"],
 ] as const)("the status of %j is phase %i", (given, phase, reads, forwards, back) => {
   const defaults = { isBackfilled: false, hasMissedWrites: false, hasUnconfirmedWrites: false };
   expect(reportOf("A", typeof given === "string" ? given : { ...defaults, ...given })).toMatchObject({
