@@ -63,6 +63,18 @@ test("the commands of the guide export what was imported, and import that again"
   expect(await copy).toEqual(await original);
 });
 
+test("an import names --mode overwrite only after it has skipped keys", async () => {
+  const { kv, load } = await setUp();
+  expect((await load([{ key: "price", value: "old" }])).stderr).not.toContain("--mode");
+  const items = [{ key: "price", value: "new" }];
+  expect([(await load(items)).stderr, await kv.get("price")]).toEqual([
+    expect.stringContaining("--mode overwrite"),
+    "old",
+  ]);
+  expect((await load(items, "--mode", "overwrite")).stderr).not.toContain("--mode");
+  expect(await kv.get("price")).toBe("new");
+});
+
 test("an import takes a byte order mark, as Wrangler does, and the expiry of an export after 2038", async () => {
   const { kv, load } = await setUp();
   await load(`\ufeff${JSON.stringify([{ key: "a", value: "", expiration: 2 ** 31 }])}`);
