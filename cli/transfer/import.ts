@@ -7,6 +7,7 @@ import { errorOfReply, type HaloError, HaloNetworkError } from "../../client/wir
 import { parseBody } from "../../client/wire/json.ts";
 import { type HaloResponse, readBytes } from "../../client/wire/transport.ts";
 import { withoutUnchanged } from "../../common/http/problem.ts";
+import { isKVNamespace, KV_MIGRATION_NAMESPACE } from "../../common/keys/kv-namespace.ts";
 import { type Home, homeOfCluster } from "../../routing/regions/homes.ts";
 import { type ImportMode, type ImportReply, importReplySchema } from "../../worker/admin/admin-schemas.ts";
 import { checked } from "../admin.ts";
@@ -43,6 +44,8 @@ type Counts = Pick<ImportReply, "entries" | "stored" | "skipped" | "expired">;
 const ATTEMPTS_MAX = 5;
 /** The base of the pause after a failed attempt, in milliseconds. The pause doubles with each further attempt. */
 const PAUSE_MS = 1_000;
+const MIGRATION_LEFT_OUT =
+  "the import leaves out the file's records of a migration from KV: if that migration is unfinished, follow docs/operate/restore.md#during-a-migration-from-kv before any `kv` command";
 
 /** What the check of a file has found. The counts cover only the selected home and namespace. */
 interface Contents {
@@ -53,6 +56,8 @@ interface Contents {
   readonly mainHome: Home | undefined;
   readonly segments: number;
   readonly entries: number;
+  /** Whether the selected home has records of a migration from KV, and the selected namespace may have its data. */
+  readonly hasMigration: boolean;
 }
 
 /** Returns the home that receives the data of an exported home. */
@@ -76,6 +81,7 @@ export async function importFrom(session: Session, file: string, options: Import
   if (otherSettings.length > 0) {
     out.note(`the export has different values for ${otherSettings.join(", ")}: --settings <file> imports them`);
   }
+  if (contents.hasMigration) out.note(MIGRATION_LEFT_OUT);
   const { sum, keysByHome } = await sendFile(session, input, { ...options, route, total: entries });
   for (const [home, keys] of keysByHome) await warnOfMissingKeys(session, home, keys);
   if (out.isJson) return out.json({ file, namespace: namespace ?? first.namespace, segments, ...sum, otherSettings });
@@ -85,18 +91,21 @@ export async function importFrom(session: Session, file: string, options: Import
 
 async function checkFile(session: Session, input: Input): Promise<Contents> {
   const reader = new SegmentReader();
-  const counts = { segments: 0, entries: 0 };
+  const { namespace } = session.options;
+  const selectsKV = namespace === undefined || isKVNamespace(namespace);
+  const found = { segments: 0, entries: 0, hasMigration: false };
   let first: Segment | undefined;
   let mainHome: Home | undefined;
   for await (const segment of reader.segments(input.read())) {
     first ??= segment;
     if (homeOfCluster(segment.cluster) === undefined) mainHome = segment.home;
     if (!isOfSelectedHome(session, reader, segment)) continue;
-    counts.segments += 1;
-    counts.entries += select(segment, session.options.namespace).entries;
+    found.segments += 1;
+    found.entries += select(segment, namespace).entries;
+    found.hasMigration ||= selectsKV && select(segment, KV_MIGRATION_NAMESPACE).entries > 0;
   }
   const fault = faultOf(reader);
-  if (fault === undefined && first !== undefined) return { first, homes: reader.homes, mainHome, ...counts };
+  if (fault === undefined && first !== undefined) return { first, homes: reader.homes, mainHome, ...found };
   throw new CliError(EXIT.failed, `malformed-import: ${inputName(input.file)}: ${fault}; nothing was sent`);
 }
 
