@@ -5,9 +5,16 @@ import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { METRICS, type Metric, type MetricName } from "../../../worker/telemetry/catalogue.ts";
 
+interface Step {
+  readonly color: string;
+  readonly value: number | null;
+}
+
 interface Panel {
   readonly title: string;
   readonly type: string;
+  readonly options?: { readonly colorMode?: string };
+  readonly fieldConfig?: { readonly defaults: { readonly thresholds?: { readonly steps: readonly Step[] } } };
   readonly targets?: readonly { readonly expr: string; readonly legendFormat: string }[];
 }
 
@@ -89,6 +96,21 @@ describe("the dashboard", () => {
   test("shows every important metric", () => {
     const asked = new Set(targets.flatMap(({ expr }) => read(expr).metrics.map(metricOf)));
     expect(IMPORTANT.filter((name) => !asked.has(METRICS[name]))).toEqual([]);
+  });
+
+  // Without thresholds, Grafana shows every value below 80 in green, and all others in red.
+  test("colours a figure only by its own thresholds, at which one failure is not green", () => {
+    const coloured = dashboard.panels.filter(({ type, options }) => type === "stat" && options?.colorMode !== "none");
+    const steps = coloured.map(({ title, fieldConfig }) => [
+      title,
+      fieldConfig?.defaults.thresholds?.steps.map(({ color, value }) => `${color} from ${value ?? 0}`).join(", "),
+    ]);
+    expect(Object.fromEntries(steps)).toEqual({
+      "Error rate": "green from 0, red from 0.01",
+      "Replicas down": "green from 0, orange from 1",
+      "Shards without a leader": "green from 0, red from 1",
+      "Shards that refused writes": "green from 0, red from 1",
+    });
   });
 
   test("is checked by a test that finds wrong metrics and labels", () => {
