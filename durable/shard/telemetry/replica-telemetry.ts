@@ -15,6 +15,8 @@ export const BATCH_BOUNDS: readonly number[] = [1, 2, 4, 8, 16, 32, 64, 128, 256
 
 const NO_COUNTS = {
   mutations: 0,
+  /** Number of clients' writes that this replica has committed as the leader. */
+  writes: 0,
   batches: 0,
   /** Number of calls of any kind. The platform bills each of them. */
   requests: 0,

@@ -45,6 +45,11 @@ export function isSuccessOf<M extends KeyMutation>(mutation: M, outcome: Outcome
   return commandOf(mutation).outcome === outcome.kind;
 }
 
+/** Whether a client has asked for the mutation. A transaction over several shards counts once, at its commit point. */
+export function isClientWrite(mutation: Mutation): boolean {
+  return mutation.kind === "purge" || mutation.kind === "decide" || isKeyMutation(mutation);
+}
+
 /** Whether the outcome may contain stored values. */
 export function returnsValues(operation: KeyMutation | GetOperation): boolean {
   return operation.kind === "get" || commandOf(operation).returnsValues(operation);

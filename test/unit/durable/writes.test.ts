@@ -72,6 +72,7 @@ describe("group commit", () => {
     const carrying = group.network.calls.slice(callsBefore).filter(({ entries }) => entries > 0);
     expect(carrying).toHaveLength(4);
     expect(leader.replica.status().counters).toMatchObject({ batches: 2, mutations: 100 });
+    expect(group.hosts.map(({ replica }) => replica.status().counters.writes)).toEqual([100, 0, 0]);
   });
 
   test("each write of a batch gets its own outcome, in order of arrival", async () => {
