@@ -6,7 +6,7 @@ import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
 import type { Home } from "../../routing/regions/homes.ts";
 import type { ClusterView, NamespacesView, ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
 import { problemOf } from "../../worker/admin/faults.ts";
-import { hasMajority, shardStatus } from "../../worker/admin/shard-status.ts";
+import { hasMajority, isSilent, shardStatus } from "../../worker/admin/shard-status.ts";
 import { EXIT, endingOf } from "../exit.ts";
 import { healthOf } from "../health.ts";
 import { type HomeRow, readHomes, titleOf } from "../homes.ts";
@@ -147,7 +147,7 @@ function reachableText(view: ClusterView): string {
  * when the count is incomplete. It would otherwise look like a loss of data.
  */
 function dataText({ shards }: ClusterView): string {
-  const silent = shards.filter(({ replicas }) => replicas.every(({ error }) => error !== null));
+  const silent = shards.filter(isSilent);
   if (silent.length === shards.length) return "unknown";
   const keys = shards.reduce((sum, shard) => sum + shard.keys, 0);
   const bytes = shards.reduce((sum, shard) => sum + shard.bytes, 0);

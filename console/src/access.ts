@@ -16,7 +16,11 @@ export type WhoAmI = z.infer<typeof whoAmISchema>;
  */
 export const me = signal<WhoAmI | undefined>(undefined);
 
-export const isReadOnly = computed(() => me.value !== undefined && !may("admin"));
+/** How the page names the limits of the token. Undefined: the token has the admin scope, or its scopes are unknown. */
+export const restriction = computed(() => {
+  if (me.value === undefined || may("admin")) return undefined;
+  return may("write") || may("purge") ? "Limited access" : "Read only";
+});
 
 export function may(scope: Scope): boolean {
   return me.value?.scopes.includes(scope) === true;

@@ -2,7 +2,7 @@
 
 import type { FunctionComponent } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { isReadOnly, me } from "./access.ts";
+import { me, restriction } from "./access.ts";
 import { linkedHome, signOut, token } from "./api.ts";
 import { duration } from "./format.ts";
 import { link, linkProblem, staleMs, view } from "./live.ts";
@@ -68,9 +68,10 @@ function Console() {
       </nav>
       <main id="main" ref={main} tabIndex={-1} class={staleMs.value === undefined ? "" : "is-stale"}>
         <h1 class="unseen">{TITLES[name]}</h1>
-        {isReadOnly.value && (
+        {restriction.value !== undefined && (
           <p class="read-only" data-testid="read-only">
-            Read only: {me.value?.id} has the scopes {me.value?.scopes.join(", ")}. Other actions are disabled.
+            {restriction.value}: {me.value?.id} has the scopes {me.value?.scopes.join(", ")}. Other actions are
+            disabled.
           </p>
         )}
         <UnhealthyHomes />

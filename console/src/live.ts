@@ -4,9 +4,11 @@
 import { computed, effect, signal } from "@preact/signals";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import type { ClusterChange, ClusterView, SlotsView } from "../../worker/admin/admin-schemas.ts";
+import { isSilent } from "../../worker/admin/shard-status.ts";
 import { ApiError, adminChanges, call, callJson, linkedHome, messageOf, token } from "./api.ts";
 import { type Sample, sampleBetween } from "./rates.ts";
 import { SAMPLE_EVENT, type SampleReport } from "./sample-report.ts";
+import { confirmed, isFailing } from "./second-read.ts";
 
 const INTERVAL_MS = 1_000;
 /**
@@ -40,6 +42,8 @@ export const linkProblem = signal<string | undefined>(undefined);
 /** When the latest view arrived, on this machine's clock. */
 const seenMs = signal(0);
 const nowMs = signal(Date.now());
+/** The latest view from the stream. Rates use only these views, because a second read comes at an irregular time. */
+let streamed: ClusterView | undefined;
 
 /** The time between two views on the free plan, whose calls are limited. 0 on the paid plan. */
 const planIntervalMs = computed(() => view.value?.planIntervalMs ?? 0);
@@ -55,6 +59,11 @@ export const staleMs = computed(() => {
   const age = nowMs.value - seenMs.value;
   return view.value !== undefined && age > STALE_MS + planIntervalMs.value ? age : undefined;
 });
+
+/** Whether a shard with slots is silent, so that totals over all keys are unknown. */
+export const isPartlyUnknown = computed(
+  () => view.value?.shards.some((one) => one.slots > 0 && isSilent(one)) === true,
+);
 
 /** The number of slots to move when the current moves were first seen. It is the total of the progress bar. */
 export const movesAtStart = signal(0);
@@ -110,6 +119,7 @@ export function poll(read: () => Promise<void>, everyMs: number, ended: AbortSig
 
 function forget(): void {
   view.value = undefined;
+  streamed = undefined;
   slots.value = undefined;
   samples.value = [];
   changes.value = [];
@@ -153,10 +163,11 @@ async function readStream(signal: AbortSignal, onEvent: () => void): Promise<num
     const response = await call(`/admin/v1/events?interval_ms=${INTERVAL_MS}`, { signal: either });
     if (response.body === null) throw new Error("The event stream has no body.");
     let retryMs = RETRY_MS_DEFAULT;
+    const events: EventSourceMessage[] = [];
     const parser = createParser({
       onEvent: (event) => {
         onEvent();
-        take(event);
+        events.push(event);
       },
       onRetry: (asked) => {
         retryMs = Math.min(RETRY_MS_MAX, asked);
@@ -167,39 +178,50 @@ async function readStream(signal: AbortSignal, onEvent: () => void): Promise<num
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     for (;;) {
       const { done, value } = await reader.read();
-      // Drops the chunk after an abort. It may have arrived from the previous home just before the user selected
-      // another.
       if (done || signal.aborted) return retryMs;
       heard();
       parser.feed(value);
+      for (const event of events.splice(0)) await take(event, either);
     }
   } finally {
     clearTimeout(timer);
   }
 }
 
-function take({ event, data }: EventSourceMessage): void {
+/** Drops the event once the stream has `ended`, because the user may have selected another home. */
+async function take({ event, data }: EventSourceMessage, ended: AbortSignal): Promise<void> {
+  if (ended.aborted) return;
   if (event === "change") {
     changes.value = [JSON.parse(data) as ClusterChange, ...changes.value].slice(0, CHANGES_MAX);
   } else if (event === "cluster") {
-    takeView(JSON.parse(data) as ClusterView);
+    const first = JSON.parse(data) as ClusterView;
+    const read = () => callJson<ClusterView>("/admin/v1/cluster", { signal: ended });
+    // An outage that the page already shows needs no second read, which would double the calls while it lasts.
+    const next = isFailing(view.value) ? first : await confirmed(first, read);
+    if (ended.aborted) return;
+    takeSample(first);
+    takeView(next);
   } else if (event === SAMPLE_EVENT) {
     sampleReport.value = JSON.parse(data) as SampleReport;
   }
 }
 
-function takeView(next: ClusterView): void {
-  const last = view.value;
-  view.value = next;
-  seenMs.value = Date.now();
-  nowMs.value = seenMs.value;
-  link.value = "live";
-  linkProblem.value = undefined;
+function takeSample(next: ClusterView): void {
+  const last = streamed;
+  streamed = next;
   // After a long gap there is no sample, because its rate would be an average over the whole gap.
   const gapMsMax = 4 * STALE_MS + (last?.planIntervalMs ?? 0);
   if (last !== undefined && next.recordedAt > last.recordedAt && next.recordedAt - last.recordedAt < gapMsMax) {
     samples.value = [...samples.value, sampleBetween(last, next)].slice(-SAMPLES_MAX);
   }
+}
+
+function takeView(next: ClusterView): void {
+  view.value = next;
+  seenMs.value = Date.now();
+  nowMs.value = seenMs.value;
+  link.value = "live";
+  linkProblem.value = undefined;
   movesAtStart.value = slotsToMove.value === 0 ? 0 : Math.max(movesAtStart.value, slotsToMove.value);
   if (slots.value?.epoch !== next.epoch) void readSlots();
 }

@@ -4,18 +4,16 @@
 
 import type { ClusterView, ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
 
+/** A rate is null if no replica has answered for both views. */
 export interface Rates {
   /** Reads that the replicas answer, per second. */
-  readonly reads: number;
-  /**
-   * Mutations that are applied, per second. Every replica of a shard applies the same ones, so only the highest rate
-   * counts.
-   */
-  readonly writes: number;
+  readonly reads: number | null;
+  /** Writes of clients that leaders commit, per second. Slot moves and other background work do not count. */
+  readonly writes: number | null;
   /** Batches that leaders propose, per second. Each batch is one log entry. */
-  readonly batches: number;
+  readonly batches: number | null;
   /** Elections that replicas win, per second. */
-  readonly elections: number;
+  readonly elections: number | null;
 }
 
 export interface ShardRates extends Rates {
@@ -51,22 +49,25 @@ export function sampleBetween(before: ClusterView, after: ClusterView): Sample {
 }
 
 function shardRates({ shard, replicas }: ShardView, known: Before, seconds: number): ShardRates {
-  const rates = (counter: string) => replicas.map((replica) => increase(known, replica, counter) / seconds);
+  const rate = (counter: string) => {
+    const grown = sum(replicas.map((replica) => increase(known, replica, counter)));
+    return grown === null ? null : grown / seconds;
+  };
   return {
     shard,
-    reads: sum(rates("reads")),
-    writes: Math.max(0, ...rates("mutations")),
-    batches: sum(rates("batches")),
-    elections: sum(rates("elections")),
+    reads: rate("reads"),
+    writes: rate("writes"),
+    batches: rate("batches"),
+    elections: rate("elections"),
     lag: lagOf(replicas),
   };
 }
 
-/** Returns how much the counter has grown, or 0 if that is unknown. */
-function increase(known: Before, { name, counters }: ReplicaView, counter: string): number {
+/** Returns how much the counter has grown, or null if that is unknown. */
+function increase(known: Before, { name, counters }: ReplicaView, counter: string): number | null {
   const now = counters?.[counter];
   const then = known.get(name)?.counters?.[counter];
-  return now === undefined || then === undefined ? 0 : Math.max(0, now - then);
+  return now === undefined || then === undefined ? null : Math.max(0, now - then);
 }
 
 export function lagOf(replicas: readonly ReplicaView[]): number | null {
@@ -78,6 +79,7 @@ function largest(numbers: readonly (number | null)[]): number | null {
   return known.length === 0 ? null : Math.max(...known);
 }
 
-function sum(numbers: readonly number[]): number {
-  return numbers.reduce((total, number) => total + number, 0);
+function sum(numbers: readonly (number | null)[]): number | null {
+  const known = numbers.filter((number) => number !== null);
+  return known.length === 0 ? null : known.reduce((total, number) => total + number, 0);
 }

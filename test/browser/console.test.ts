@@ -1,9 +1,11 @@
 import type { Browser } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { sampleBetween } from "../../console/src/rates.ts";
 import { leaderOf, readStatus } from "../../tools/local/status.ts";
 import { type RegionCluster, startRegionCluster } from "../../tools/local/supervisor.ts";
 import { newToken } from "../../tools/local/token.ts";
 import { until } from "../../tools/local/until.ts";
+import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
 import { apiOf, clientOf } from "../cluster/support/cluster.ts";
 import { Command } from "../cluster/support/command.ts";
 import { TIMEOUT_MS } from "../support/real-time.ts";
@@ -58,6 +60,10 @@ async function statusOf(key: string): Promise<number> {
   return reply.status;
 }
 
+async function readView(): Promise<ClusterView> {
+  return (await (await call("GET", "/admin/v1/cluster")).json()) as ClusterView;
+}
+
 /** Resolves when every replica has been told. */
 async function pauseBackground(paused: boolean): Promise<void> {
   const tell = async () => (await call("POST", "/admin/v1/background", {}, JSON.stringify({ paused }))).json();
@@ -96,7 +102,7 @@ describe("signing in", () => {
     const { page } = opened;
     await shardRow(page, 0).getByTestId("leader").filter({ hasText: "quiescent" }).waitFor();
     await page.locator(".figure.ok").filter({ hasText: "Shards available" }).filter({ hasText: "2/2" }).waitFor();
-    await page.getByText("Health: healthy").waitFor();
+    await page.getByText("Healthy", { exact: true }).waitFor();
     await expect.poll(() => page.locator(".tag.bad, .figure.bad").count()).toBe(0);
   });
 
@@ -325,6 +331,7 @@ describe("an operator", () => {
   test("adds a shard after having seen the plan, and watches its slots arrive", async () => {
     const { page } = opened;
     await clientOf(cluster).setMany(Array.from({ length: 50 }, (_, at) => [`city/${at}`, "x"]));
+    const before = await readView();
     await showView(page, "Shards");
     await page.getByRole("button", { name: "Resize" }).click();
     const dialog = page.getByRole("dialog");
@@ -345,6 +352,7 @@ describe("an operator", () => {
     await shardRow(page, 2).filter({ hasText: "active" }).waitFor();
     await page.getByRole("img", { name: /shard 2 owns \d+/ }).waitFor();
     await page.getByText("no slot moves in progress", { exact: true }).waitFor();
+    expect(sampleBetween(before, await readView()).writes, "slot moves are no writes").toBe(0);
   });
 
   test("hands a shard's leadership to another replica", async () => {

@@ -263,3 +263,30 @@ describe("an action", () => {
     }
   });
 });
+
+test("the panel says that a lifetime slides, and opening the key does renew it", async () => {
+  await halo.set("sliding", "a", text, { slidingMs: 10_000 });
+  await halo.set("sliding-not", "a", text, { ttlMs: HOUR_MS });
+  // A listing renews nothing.
+  const expiry = async () => {
+    const reply = await apiOf(cluster).call("GET", "/v1/scan?prefix=sliding", {
+      headers: { "Halo-Namespace": NAMESPACE },
+    });
+    return ((await reply.json()) as { items: [{ expiresAt: number }] }).items[0].expiresAt;
+  };
+  const panelOf = async (key: string) => {
+    await openKey(page, key);
+    await page.locator(".key-panel .facts").waitFor();
+    return await page.locator(".key-panel").textContent();
+  };
+  const first = await expiry();
+  await searchKeys(page, "sliding", NAMESPACE);
+  // A lifetime is renewed in steps of a tenth, so the first reads may change nothing.
+  await expect
+    .poll(async () => {
+      expect(await panelOf("sliding-not")).not.toContain("slides");
+      expect(await panelOf("sliding")).toContain("expires after 10 s without a read. Opening it here renews it.");
+      return await expiry();
+    })
+    .toSatisfy((expiresAt: number) => expiresAt > first && expiresAt < first + HOUR_MS / 2);
+});

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from "vitest";
 import { retryingFetch, startCluster } from "../cluster/support/cluster.ts";
-import { clusterView } from "../unit/cli/view.ts";
+import { clusterView, replicaView, shardView } from "../unit/cli/view.ts";
 import { launchChromium } from "./support/chromium.ts";
 import { openConsole, showView, signIn } from "./support/console-page.ts";
 
@@ -17,9 +17,17 @@ test("the console shows the selected home, warns of another, purges all, and ope
   for (const home of ["weur", "apac-ne"]) await call(home, `/v1/kv/in-${home}`, { method: "PUT", body: "value" });
 
   const { page, problems } = await openConsole(browser, cluster, undefined, "#/keys");
-  // The console polls this route only for the homes that are not selected.
+  // The console polls this route for the homes that are not selected.
+  let isStarting = true;
   await page.route("**/admin/v1/cluster", (route) => {
     const isMain = route.request().headers()["halo-home"] === "main";
+    // The main home's replicas start too late for its first view. The page must not report that view.
+    if (isMain && isStarting) {
+      isStarting = false;
+      return route.fulfill({
+        json: clusterView({ shards: [shardView({ replicas: [replicaView({ error: "timed out" })] })] }),
+      });
+    }
     return route.fulfill({ json: clusterView(isMain ? { decisions: undefined } : {}) });
   });
   await signIn(page, cluster.token);

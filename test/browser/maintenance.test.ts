@@ -18,6 +18,7 @@ function scopedToken(id: string, scopes: readonly string[]) {
 
 const watcher = scopedToken("watcher", ["observe"]);
 const reader = scopedToken("reader", ["observe", "read"]);
+const editor = scopedToken("editor", ["observe", "read", "write"]);
 const writer = scopedToken("writer", ["read", "write"]);
 
 let browser: Browser;
@@ -25,7 +26,7 @@ let cluster: TemporaryCluster;
 let opened: ConsolePage;
 
 beforeAll(async () => {
-  const tokens = JSON.stringify([watcher, reader, writer].map(({ entry }) => entry));
+  const tokens = JSON.stringify([watcher, reader, editor, writer].map(({ entry }) => entry));
   [browser, cluster] = await Promise.all([launchChromium(), startCluster({ vars: { HALO_TOKENS: tokens } })]);
   for (let at = 0; at < 30; at++) await put(`city/${at}`, `value ${at}`);
 });
@@ -84,6 +85,11 @@ describe("an operator", () => {
     await page.getByRole("button", { name: "Resume" }).click();
     await state.getByText("Background work is running.").waitFor();
   });
+});
+
+test("a token that can write is not called read only", async () => {
+  opened = await openSignedIn(browser, { url: cluster.url, token: editor.token });
+  expect(await opened.page.getByTestId("read-only").textContent()).toMatch(/^Limited access: token:editor has/);
 });
 
 describe("somebody who may only look", () => {

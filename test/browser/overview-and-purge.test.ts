@@ -3,12 +3,13 @@
 import type { Browser, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
 import { healthOf } from "../../cli/health.ts";
+import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
 import { verdictOf } from "../../worker/admin/verdict.ts";
 import { clientOf, startCluster } from "../cluster/support/cluster.ts";
 import type { TemporaryCluster } from "../support/temporary-cluster.ts";
 import { clusterView, replicaView, shardView } from "../unit/cli/view.ts";
 import { launchChromium } from "./support/chromium.ts";
-import { openConsole, openKey, searchKeys, showView, signIn } from "./support/console-page.ts";
+import { openConsole, openKey, searchKeys, shardRow, showView, signIn } from "./support/console-page.ts";
 
 let browser: Browser;
 let cluster: TemporaryCluster;
@@ -43,16 +44,76 @@ test("the overview shows the verdict of `status` with its reasons, and counts th
   await page.route("**/admin/v1/events*", (route) =>
     route.fulfill({ body: `retry: 50\nevent: cluster\ndata: ${JSON.stringify(shown)}\n\n` }),
   );
+  await page.route("**/admin/v1/cluster", (route) => route.fulfill({ json: shown }));
   await signIn(page, cluster.token);
   const lines = page.getByRole("region", { name: "Health" }).locator("p, li");
   for (const [available, view] of cases) {
     shown = view;
-    const expected = healthOf(view).map(([, text]) => expect.stringContaining(text.replaceAll("`", "")));
-    await expect.poll(() => lines.allTextContents()).toEqual(expected);
+    const expected = healthOf(view).map(([, text]) => expect.stringContaining(text.replaceAll("`", "").toLowerCase()));
+    await expect
+      .poll(() => lines.allTextContents().then((all) => all.map((line) => line.toLowerCase())))
+      .toEqual(expected);
     const figure = page.locator(".figure", { hasText: "Shards available" });
     expect((await figure.locator("dd span").allTextContents()).join(" ")).toBe(available);
     expect(await figure.getAttribute("class")).toBe(verdictOf(view).state === "failing" ? "figure bad" : "figure ok");
   }
+});
+
+/** Answers every stream with this view, after the events in `before`. Returns how many streams were opened so far. */
+async function stream(view: ClusterView, before = ""): Promise<() => number> {
+  let streams = 0;
+  await page.route("**/admin/v1/events*", (route) => {
+    const body = `retry: 50\n${streams++ === 0 ? before : ""}event: cluster\ndata: ${JSON.stringify(view)}\n\n`;
+    return route.fulfill({ body });
+  });
+  return () => streams;
+}
+
+test("an election is an event, and an outage only once a second read has confirmed it", async () => {
+  const electing = clusterView({ shards: [shardView({ replicas: [replicaView({ role: "candidate" })] })] });
+  const change = { recordedAt: 0, kind: "leader", shard: 0, text: "r0 is no longer the leader" };
+  const streams = await stream(electing, `event: change\ndata: ${JSON.stringify(change)}\n\n`);
+  let [second, reads] = [clusterView(), 0];
+  await page.route("**/admin/v1/cluster", (route) => {
+    reads += 1;
+    return route.fulfill({ json: second });
+  });
+  await page.evaluate(`new MutationObserver(() => {
+    window.hasFailed ||= document.querySelector(".verdict.failing") !== null;
+  }).observe(document.body, { subtree: true, childList: true, attributes: true })`);
+  await signIn(page, cluster.token);
+  await page.getByText(change.text).waitFor();
+  await expect.poll(streams).toBeGreaterThan(2);
+  expect(await page.evaluate("window.hasFailed")).toBe(false);
+  expect(await page.getByRole("region", { name: "Health" }).textContent()).toBe("Healthy");
+
+  second = electing;
+  await page.getByText("Failing", { exact: true }).waitFor();
+  const [readsThen, streamsThen] = [reads, streams()];
+  await expect.poll(streams).toBeGreaterThan(streamsThen + 2);
+  expect(reads, "a lasting outage costs no further reads").toBe(readsThen);
+});
+
+test("the figures of a silent shard are unknown, even if the second read fails", async () => {
+  const replicas = [replicaView({ shard: 1, error: "timed out", role: null, keys: null, bytes: null })];
+  await stream(clusterView({ shards: [shardView(), shardView({ shard: 1, keys: 0, bytes: 0, replicas })] }));
+  await page.route("**/admin/v1/cluster", (route) => route.abort());
+  await page.route("**/admin/v1/namespaces*", (route) =>
+    route.fulfill({ json: { namespaces: [], shards: [], unanswered: [0, 1] } }),
+  );
+  await signIn(page, cluster.token);
+  await page.getByText("Failing", { exact: true }).waitFor();
+  const totals = page.locator(".figure", { hasText: /^(Keys|Data)/ }).locator(".value");
+  expect(await totals.allTextContents()).toEqual(["–", "–"]);
+  const sizeOf = async (shard: number) => (await shardRow(page, shard).locator("td").allTextContents()).slice(4, 6);
+  expect([...(await sizeOf(0)), ...(await sizeOf(1))]).toEqual(["2", "198 B", "–", "–"]);
+  await showView(page, "Shards");
+  expect(await page.getByText("size unknown").count()).toBe(1);
+  await showView(page, "Traffic");
+  await expect.poll(() => page.getByText("Unknown, because shards do not answer.").count()).toBe(2);
+  await showView(page, "Keys");
+  await page.getByText("The data of 2 shards is unknown.").waitFor();
+  expect(await page.getByRole("main").textContent()).not.toMatch(/No namespace has data|0 B/);
 });
 
 /** Purges by tags, and returns the namespace and the tags that the dialog has listed. */

@@ -14,6 +14,11 @@ export function shardStatus({ leader, replicas }: Pick<ShardView, "leader" | "re
   return hasMajority({ replicas }) && answering.every(({ quiesced }) => quiesced !== false) ? "quiescent" : "no leader";
 }
 
+/** Whether no replica of the shard has answered. Its keys and size are then unknown, although the view has 0 for them. */
+export function isSilent({ replicas }: Pick<ShardView, "replicas">): boolean {
+  return replicas.every(({ error }) => error !== null);
+}
+
 /** Whether more than half of the shard's replicas have answered. */
 export function hasMajority({ replicas }: Pick<ShardView, "replicas">): boolean {
   return replicas.filter(({ error }) => error === null).length > replicas.length / 2;

@@ -38,7 +38,7 @@ export function BatchChart() {
         {
           name: "Writes per log entry",
           colour: "chart-2",
-          values: list.map(({ writes, batches }) => (batches === 0 ? null : writes / batches)),
+          values: list.map(({ writes, batches }) => (writes === null || !batches ? null : writes / batches)),
         },
       ]}
     />
@@ -62,7 +62,7 @@ export function LagChart() {
 export function ShardChart({ label, of }: { readonly label: string; readonly of: "reads" | "writes" }) {
   const list = samples.value;
   const busiest = (list.at(-1)?.shards ?? [])
-    .toSorted((one, other) => other[of] - one[of])
+    .toSorted((one, other) => (other[of] ?? 0) - (one[of] ?? 0))
     .slice(0, SHARDS_MAX)
     .map(({ shard }) => shard)
     .sort((one, other) => one - other);

@@ -1,7 +1,7 @@
 // The hit ratio of each namespace, and where its reads were served.
 
 import { count, namespaceLabel, share } from "../format.ts";
-import { view } from "../live.ts";
+import { isPartlyUnknown, view } from "../live.ts";
 import { Empty, Panel, Table } from "./panel.tsx";
 
 const HEAD = ["Namespace", "Reads", "Hits", "Isolate", "Data centre", "Replica"];
@@ -14,7 +14,7 @@ export function Hits() {
       note="an estimate for the last few minutes, without requests that bypass the cache, as for a cookie"
     >
       {hits.length === 0 ? (
-        <Empty>No recent reads.</Empty>
+        <Empty>{isPartlyUnknown.value ? "Unknown, because shards do not answer." : "No recent reads."}</Empty>
       ) : (
         <Table label="Hits by namespace" head={HEAD} numeric={[1, 2, 3, 4, 5]}>
           {hits.map(({ namespace, reads, hits, isolateReads, dataCentreReads }) => (

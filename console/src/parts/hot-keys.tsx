@@ -2,6 +2,7 @@
 
 import type { HotKeysReply } from "../../../worker/admin/admin-schemas.ts";
 import { namespaceLabel, rate } from "../format.ts";
+import { isPartlyUnknown } from "../live.ts";
 import { ShardBadge } from "./badges.tsx";
 import { usePolled } from "./hooks.ts";
 import { Empty, Table } from "./panel.tsx";
@@ -16,7 +17,7 @@ export function HotKeys() {
     <PolledPanel title="Hot keys" note="estimated per replica" polled={polled}>
       {({ keys }) =>
         keys.length === 0 ? (
-          <Empty>No hot keys.</Empty>
+          <Empty>{isPartlyUnknown.value ? "Unknown, because shards do not answer." : "No hot keys."}</Empty>
         ) : (
           <Table
             label="Hot keys"

@@ -9,7 +9,11 @@ export function VerdictBanner({ verdict: { state, summary, problems } }: { reado
   return (
     <section class={`verdict ${isStale ? "unknown" : state}`} aria-label="Health">
       <p role="status">
-        <strong>{isStale ? `Health: unknown. At the last update: ${summary}` : `Health: ${summary}`}</strong>
+        <strong>
+          {isStale
+            ? `Health: unknown. At the last update: ${summary}`
+            : summary.replace(/^./, (first) => first.toUpperCase())}
+        </strong>
       </p>
       {worst !== undefined && (
         <>

@@ -3,6 +3,7 @@
 import { useState } from "preact/hooks";
 import { dataCentreOfMajority } from "../../../routing/topology/data-centres.ts";
 import type { ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
+import { isSilent } from "../../../worker/admin/shard-status.ts";
 import { bytes, count, milliseconds, plural } from "../format.ts";
 import { slotsToMove, view } from "../live.ts";
 import { Health, Role, ShardBadge, ShardState } from "../parts/badges.tsx";
@@ -61,7 +62,8 @@ const HEAD = [
 
 function ShardPanel({ shard, onAction }: ShardPanelProps) {
   const number = shard.shard;
-  const facts = `${count(shard.slots)} slots · ${count(shard.keys)} keys · ${bytes(shard.bytes)}`;
+  const size = isSilent(shard) ? "size unknown" : `${count(shard.keys)} keys · ${bytes(shard.bytes)}`;
+  const facts = `${count(shard.slots)} slots · ${size}`;
   return (
     <Panel
       title={`Shard ${number}`}
