@@ -1,9 +1,7 @@
 // Waits until a topology change is complete, by following the cluster's events. If the command stops waiting, the
 // change continues.
 
-import { replicaName } from "../routing/topology/replica-name.ts";
-import { generationIn } from "../routing/topology/topology.ts";
-import type { ClusterView } from "../worker/admin/admin-schemas.ts";
+import type { ClusterView, ReplicaView } from "../worker/admin/admin-schemas.ts";
 import { afterPartialWork, CliError, EXIT } from "./exit.ts";
 import type { Session } from "./session.ts";
 import { printable } from "./terminal/escape.ts";
@@ -12,6 +10,8 @@ import { slotsOf, waitingText } from "./view.ts";
 import type { WatchEvent } from "./watch.ts";
 
 const INTERVAL_MS = 500;
+/** How long a successor may answer without voting before the command wakes its group. */
+const WAKE_AFTER_MS = 3_000;
 
 /**
  * Pure. Returns how many slots have to move and how many replicas are to be added before the change of `epoch` is
@@ -25,9 +25,34 @@ export function remainingWork(
   if (view.epoch < epoch) return undefined;
   const { moves, underReplicated } = view;
   const missing = underReplicated.flatMap((shard) => shard.missing);
-  const added = only && replicaName({ ...only, cluster: view.cluster, generation: generationIn(epoch) });
-  const replicas = missing.filter((name) => added === undefined || name === added).length;
+  const successor = successorIn(view, only)?.name;
+  const replicas = missing.filter((name) => only === undefined || name === successor).length;
   return { slots: slotsOf(moves.pending) + slotsOf(moves.cancelled), replicas };
+}
+
+/** Returns the replica that is listed now. A successor that never voted may have been replaced in turn. */
+function successorIn({ shards }: ClusterView, only: Wait["only"]): ReplicaView | undefined {
+  return shards.find(({ shard }) => shard === only?.shard)?.replicas.find(({ replica }) => replica === only?.replica);
+}
+
+/**
+ * Returns a function that is called with each view of a successor that does not vote, and wakes the group once after
+ * that successor has begun to answer. A group quiesces while its new member is silent. Without requests, only the next
+ * health check would wake it.
+ */
+function groupWaker(session: Session): (successor: ReplicaView | undefined) => Promise<void> {
+  let answering: { readonly name: string; dueMs: number } | undefined;
+  return async (successor) => {
+    if (successor?.error !== null) answering = undefined;
+    else if (answering?.name !== successor.name)
+      answering = { name: successor.name, dueMs: Date.now() + WAKE_AFTER_MS };
+    if (answering === undefined || Date.now() < answering.dueMs) return;
+    answering.dueMs = Number.POSITIVE_INFINITY;
+    const { clusterViewSchema } = await import("../worker/admin/admin-schemas.ts");
+    const admin = await session.admin();
+    // The check's test write wakes the group. A failure is ignored, because it only makes the wait longer.
+    await admin.post("/admin/v1/check", {}, clusterViewSchema, { signal: session.signal }).catch(() => undefined);
+  };
 }
 
 export interface Wait {
@@ -52,6 +77,7 @@ export async function waitUntilSettled(session: Session, { epoch, until, total, 
   // than 0 %.
   let most = total ?? 0;
   let told: string | undefined;
+  const wakeFor = groupWaker(session);
   try {
     for await (const event of events) {
       if (event.kind !== "view") {
@@ -66,6 +92,7 @@ export async function waitUntilSettled(session: Session, { epoch, until, total, 
       most = Math.max(most, left);
       if (total !== undefined) progress.at(most - left, most);
       if (left === 0) return event.view;
+      await wakeFor(successorIn(event.view, only));
     }
   } catch (error) {
     if (!session.signal.aborted)

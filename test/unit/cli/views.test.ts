@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { remainingWork } from "../../../cli/settle.ts";
 import { progressText } from "../../../cli/terminal/progress.ts";
-import { clusterView } from "./view.ts";
+import { clusterView, replicaView, shardView } from "./view.ts";
 
 describe("a change", () => {
   const pair = { from: 0, to: 1, epoch: 5, slots: 3 };
@@ -30,8 +30,11 @@ describe("a change", () => {
     const successor = { shard: 0, missing: ["halo:halo:s0:r2:g6"] };
     const other = { shard: 1, missing: ["halo:halo:s1:r2:g1"] };
     const only = { shard: 0, replica: 2 };
-    expect(remainingWork(clusterView({ epoch: 5, underReplicated: [successor, other] }), 5, only)?.replicas).toBe(1);
-    expect(remainingWork(clusterView({ epoch: 5, underReplicated: [other] }), 5, only)?.replicas).toBe(0);
+    const shards = [shardView({ replicas: [replicaView({ replica: 2, generation: 6 })] })];
+    expect(
+      remainingWork(clusterView({ epoch: 5, shards, underReplicated: [successor, other] }), 5, only)?.replicas,
+    ).toBe(1);
+    expect(remainingWork(clusterView({ epoch: 5, shards, underReplicated: [other] }), 5, only)?.replicas).toBe(0);
   });
 });
 

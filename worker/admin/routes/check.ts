@@ -14,6 +14,7 @@ import type { EdgeDeps } from "../../router/context.ts";
 import { jsonReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
 import { clusterViewSchema } from "../admin-schemas.ts";
+import { SILENT_SUCCESSOR } from "../silent-successor.ts";
 import { readClusterView, readTopology } from "./cluster-view.ts";
 
 /**
@@ -67,6 +68,9 @@ export function testKeys({ slots }: Pick<Topology, "slots">): ReadonlyMap<number
 async function checkShard(deps: EdgeDeps, shard: ShardView, key: string | undefined): Promise<Examination> {
   const failure = key === undefined ? undefined : await testCommit(deps, key);
   const examined = await examine(portsOf(deps, shard), shard, () => true);
+  // The examination counts former voters, but edges call only the listed replica.
+  const hasSilentSuccessor = shard.replicas.length === 1 && examined.answers.size === 0 && !examined.commitProblem;
+  if (hasSilentSuccessor && (key === undefined || failure)) return { ...examined, commitProblem: SILENT_SUCCESSOR };
   if (key === undefined) return examined;
   return { ...examined, commitProblem: failure && (examined.commitProblem ?? failure) };
 }

@@ -4,6 +4,8 @@ import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";
 import { pause } from "../../../common/time/in-time.ts";
 import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
 import type { AcceptedLoss, ShardRepairResult } from "../../../durable/wire/shard-repair.ts";
+import { hasMajorityWithFormerVoters } from "../../../durable/wire/stubs/voters-alive.ts";
+import { FORMER_REPLICAS_MAX } from "../../../routing/topology/topology-parser.ts";
 import type { ShardView } from "../../../routing/topology/topology-view.ts";
 import { replicaForShardRepair } from "../../health-check/diagnosis.ts";
 import type { EdgeDeps } from "../../router/context.ts";
@@ -26,10 +28,22 @@ async function statusesOf(
   return statuses.length === replicas.length ? statuses : undefined;
 }
 
+/**
+ * Whether former replicas are a majority of the voters, and answer. Counts only those that the topology would still
+ * name after one more replacement, because a new replica could not find the others.
+ */
+function hasFormerMajority(deps: EdgeDeps, shard: ShardView): Promise<boolean> {
+  const former = shard.former?.slice(1 - FORMER_REPLICAS_MAX);
+  return hasMajorityWithFormerVoters({ ...shard, former }, new Map(), async (placed) => {
+    const report = await replicaReport(deps, { ...placed, shard: shard.shard });
+    return "error" in report ? undefined : report;
+  });
+}
+
 /** Returns why a new replica of this shard could not get the data, or undefined if no obstacle is known. */
 export async function replacementProblem(deps: EdgeDeps, shard: ShardView): Promise<string | undefined> {
   const statuses = await statusesOf(deps, shard);
-  if (statuses === undefined && shard.replicas.length === 1)
+  if (statuses === undefined && shard.replicas.length === 1 && !(await hasFormerMajority(deps, shard)))
     return `the only replica of shard ${shard.shard} does not answer, so a new one could not get its data`;
   if (statuses === undefined || replicaForShardRepair(statuses) === undefined) return undefined;
   return `shard ${shard.shard} has no intact replica to copy: run \`npx halo-cache repair ${shard.shard}\` first`;
