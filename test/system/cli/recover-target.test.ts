@@ -2,6 +2,7 @@
 
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
 import { ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
@@ -98,6 +99,22 @@ test("with only a URL, it prints the command for an environment that only the Wo
     expect(stdout).toMatch(/npx wrangler deploy -c halo\/wrangler.jsonc .*--env staging/);
   }));
 
+test("it deploys a file in another folder only with a named account, or from the project's folder for Halo", () =>
+  withLostStaging(async (staging) => {
+    const run = async (folder: string, fields = {}, variables = {}) => {
+      mkdirSync(folder, { recursive: true });
+      const file = `${folder}/other.jsonc`;
+      writeFileSync(file, JSON.stringify({ ...configuration(), main: resolve("index.ts"), ...fields }));
+      return (await runInProject({ app: staging }, [...RECOVER, "--config", file], variables)).stderr;
+    };
+    expect(await run("prod")).toContain("prod/other.jsonc names no account");
+    expect(await run("prod/halo")).toContain("names no account");
+    expect(await run("prod", { account_id: "a" })).toContain("Permanently abandon");
+    expect(await run("prod", {}, { CLOUDFLARE_ACCOUNT_ID: "a" })).toContain("Permanently abandon");
+    expect(await run("halo")).toContain("Permanently abandon");
+    expect(await run(".")).toContain("Permanently abandon");
+  }));
+
 test("it refuses a .env file that would send the deployment elsewhere than the binding", () =>
   withLostStaging(async (staging) => {
     for (const name of ["CLOUDFLARE_ENV", "CLOUDFLARE_ACCOUNT_ID"]) vi.stubEnv(name, undefined);
@@ -109,7 +126,7 @@ test("it refuses a .env file that would send the deployment elsewhere than the b
     writeFileSync("other/.env", "CLOUDFLARE_ENV=staging\n");
     const other = ["--remote", "--config", "other/wrangler.jsonc"];
     expect((await run(...other)).stderr).toContain("other/.env sets CLOUDFLARE_ENV");
-    expect((await run(...other, "--env", "staging")).stderr).toContain("Permanently abandon");
+    expect((await run(...other, "--env", "staging")).stderr).toContain("names no account");
     writeFileSync("other/.env", "CF_ACCOUNT_ID=b\n");
     expect((await run(...other)).stderr).toContain("other/.env sets CF_ACCOUNT_ID");
 
