@@ -70,6 +70,13 @@ test("a healthy cluster on a zone passes within the stated limits, and the figur
     expect(await cluster.halo.get("of-the-owner")).toBe(1);
   }));
 
+test("with one shard, transactions across shards are not checked", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" }, async (cluster) => {
+    const report = await run(cluster, { quick: true });
+    expect(checkOf(report, "transactions")?.verdict).toBe("not checked");
+    expect(report.checks.filter(({ verdict }) => verdict === "fail")).toEqual([]);
+  }));
+
 test.runIf(IS_FULL_EFFORT)("no standby's sync wakes a shard during the idle time before a measured request", () =>
   withCluster({ HALO_SHARDS: "1" }, async (cluster) => {
     const { latency } = await run(cluster, {});
