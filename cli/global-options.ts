@@ -49,6 +49,7 @@ const USED: Readonly<Record<string, readonly Name[]>> = {
   "kv finish": [...BINDING, "yes"],
   init: [...PROJECT, "home", "yes"],
   token: PLAIN,
+  "token new": [...PLAIN, "env"],
   // These forms reach no cluster.
   "doctor --offline": [...PROJECT, "verbose"],
   "import --settings": [...PLAIN, "env"],

@@ -9,6 +9,7 @@ import { SCOPES } from "../../settings/principal.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
 import { isStream } from "../files/output.ts";
 import { writePrivately } from "../files/partial-file.ts";
+import { selectedEnvironment } from "../project/environments.ts";
 import type { Start } from "../run.ts";
 import { newSecret } from "../secret.ts";
 import type { Session } from "../session.ts";
@@ -58,7 +59,8 @@ interface NewOptions {
   readonly list?: string;
 }
 
-async function newToken({ out }: Session, id: string, options: NewOptions): Promise<void> {
+async function newToken(session: Session, id: string, options: NewOptions): Promise<void> {
+  const { out } = session;
   const { forNamespace: namespaces, prefix: prefixes, expires, rate, list } = options;
   const scopes = options.scope?.flatMap(parseScopes);
   if (scopes === undefined) throw usageError(`expected --scope, one or more of ${SCOPES.join(", ")}`);
@@ -88,22 +90,32 @@ async function newToken({ out }: Session, id: string, options: NewOptions): Prom
   if (out.isJson) return out.json({ token, entry });
   out.line(token);
   out.note("");
-  if (list === undefined) out.note(`Add this entry to HALO_TOKENS:\n\n  ${printable(JSON.stringify(entry))}`);
-  else out.note(`${printable(list)} has ${plural(entries.length, "entry", "entries")} now. ${await nextStep(list)}`);
+  const environment = selectedEnvironment(session.options.env || undefined, session.surroundings.environment);
+  if (list === undefined)
+    return out.note(
+      `Add this entry to HALO_TOKENS${inEnvironment(environment)}:\n\n  ${printable(JSON.stringify(entry))}`,
+    );
+  const next = await nextStep(list, environment);
+  out.note(`${printable(list)} has ${plural(entries.length, "entry", "entries")} now. ${next}`);
 }
 
-async function nextStep(list: string): Promise<string> {
+function inEnvironment(environment: string | undefined): string {
+  return environment === undefined ? "" : ` in the environment ${printable(environment)}`;
+}
+
+async function nextStep(list: string, environment: string | undefined): Promise<string> {
   const { BESIDE_CONFIGURATION, cfWorkerIn } = await import("../project/configuration.ts");
   const { findHaloConfiguration } = await import("../wrangler/halo-project.ts");
-  const withoutCommand = "Next, store its content as the secret HALO_TOKENS of the Worker that runs Halo.";
+  const withoutCommand = `Next, store its content as the secret HALO_TOKENS of the Worker that runs Halo${inEnvironment(environment)}.`;
   // Leaves out the command in a `cf` project. Finding it would run the configuration, which is a program whose output
   // would follow the token on stdout.
   if ((await cfWorkerIn(".")) !== undefined) return withoutCommand;
   // The command must target the Worker that runs Halo. In a Worker that only binds to Halo, the secret has no effect,
   // so a removed token would stay valid.
-  const found = await findHaloConfiguration(undefined, undefined).catch(() => undefined);
+  const found = await findHaloConfiguration(undefined, environment).catch(() => undefined);
   if (found === undefined) return withoutCommand;
-  const flags = path.resolve(found.file) === path.resolve(BESIDE_CONFIGURATION) ? ` -c ${BESIDE_CONFIGURATION}` : "";
+  const file = path.resolve(found.file) === path.resolve(BESIDE_CONFIGURATION) ? ` -c ${BESIDE_CONFIGURATION}` : "";
+  const flags = environment === undefined ? file : `${file} --env ${printable(environment)}`;
   return `Next:\n\n  npx wrangler secret put HALO_TOKENS${flags} < ${printable(list)}`;
 }
 
@@ -132,5 +144,6 @@ function parseExpiry(text: string): string {
   const isTime = /^\d{4}-/.test(text);
   const date = isTime ? new Date(text) : new Date(Date.now() + parseSeconds(text) * 1_000);
   if (Number.isNaN(date.getTime())) throw usageError(`"${text}" is not a time: expected 90d, or 2027-01-31T00:00:00Z`);
+  if (date.getTime() <= Date.now()) throw usageError(`"${text}" is not in the future, so the token would never work`);
   return date.toISOString();
 }

@@ -138,11 +138,11 @@ describe("init without --beside adds no second Halo", () => {
   });
 });
 
-async function adviceOfTokenNew(directory: string): Promise<string> {
+async function adviceOfTokenNew(directory: string, ...flags: string[]): Promise<string> {
   const before = process.cwd();
   process.chdir(directory);
   onTestFinished(() => process.chdir(before));
-  return (await halo(["token", "new", "a", "--scope", "read", "--list", "tokens.json"])).stderr;
+  return (await halo(["token", "new", "a", "--scope", "read", "--list", "tokens.json", ...flags])).stderr;
 }
 
 test.each([
@@ -156,6 +156,36 @@ test.each([
   const project = await createProject({}, files);
   await project.init(...args);
   expect(await adviceOfTokenNew(project.directory)).toMatch(command);
+});
+
+test("token new advises the secret of the given environment", async () => {
+  const project = await createProject({ env: { staging: {} } });
+  await project.init("--beside", "--env", "staging");
+  expect(await adviceOfTokenNew(project.directory, "--env", "staging")).toMatch(/jsonc --env staging < tokens\.json/);
+});
+
+test("token new advises no command for an environment that the project lacks", async () => {
+  const project = await createProject({});
+  await project.init();
+  expect(await adviceOfTokenNew(project.directory, "--env", "stagin")).toContain(
+    "runs Halo in the environment stagin.",
+  );
+});
+
+test.each([
+  ["2020-01-31T00:00:00Z", /is not in the future/],
+  ["2999-01-31T00:00:00Z", /Add this entry/],
+])("token new --expires %s prints %s", async (time, expected) => {
+  expect((await halo(["token", "new", "a", "--scope", "read", "--expires", time])).stderr).toMatch(expected);
+});
+
+test("init --beside warns of each setting of the application that Halo's Worker lacks", async () => {
+  const vars = { HALO_NAMESPACES: { sessions: { eviction: "never" } }, HALO_HOME: "weur", HALO_TOKENS: "[]" };
+  const project = await createProject({ vars: { ...vars, HALO_URL: "https://halo.test", HALO_TOKEN: "of a client" } });
+  const { stdout } = await project.init("--beside", "--home", "weur");
+  expect(stdout.match(/(?<=Warning: )HALO_\w+/g)).toEqual(["HALO_TOKENS", "HALO_NAMESPACES"]);
+  expect(stdout).toMatch(/HALO_NAMESPACES in .*Move it to `vars` in \S*halo.wrangler\.jsonc/);
+  expect(stdout).toMatch(/HALO_TOKENS in .*Make it a secret/);
 });
 
 test("token new does not advise a secret for a Worker that binds to another's Halo", async () => {
