@@ -21,6 +21,7 @@ test.each([
   ["spendingLimit", LIMIT],
   ["subrequests", LIMIT],
   ["objectCalls", LIMIT],
+  ["accountLoad", /^reduce the account's calls .* limit on load; more shards do not help$/],
 ] as const)("at the limit %s, the only advice is to lift it", (limit, advice) =>
   withCluster(THREE, async (cluster) => {
     await cluster.halo.set("key", 1);

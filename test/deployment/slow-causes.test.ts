@@ -152,6 +152,20 @@ test.for([PLATFORM_ERRORS.subrequests, PLATFORM_ERRORS.spendingLimit, PLATFORM_E
   },
 );
 
+test.for([
+  [PLATFORM_ERRORS.accountLoad, "failed_calls"],
+  ["Durable Object is overloaded. Too many requests queued.", "overload"],
+] as const)("only an overload that more shards can fix is named so: %s", async ([message, cause]) => {
+  const causes = await causesOf(async (drill, cluster) => {
+    delayCalls(cluster, 600);
+    const delayed = drill.write();
+    await cluster.time.pass(100);
+    failOneCall(cluster, message);
+    await Promise.all([delayed, drill.write("other")]);
+  });
+  expect(causes).toEqual([cause]);
+});
+
 test("a call that fails while a request's body is still arriving is no cause", async () => {
   const lines = await slowRequestsOf(async (drill, cluster) => {
     const { time } = cluster;

@@ -8,6 +8,8 @@ export const LIMIT_ADVICE = {
   quota: "wait until the daily quota resets at 00:00 UTC, or upgrade to the paid plan",
   limit:
     "raise the spending limit for Durable Objects if the account has reached it, or else the Worker's limit of subrequests",
+  account_load:
+    "reduce the account's calls to Durable Objects, or ask Cloudflare to raise its limit on load; more shards do not help",
 } as const;
 
 /** Returns how to lift the limits that stop any of these replicas, or undefined if none does. */

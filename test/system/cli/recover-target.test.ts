@@ -149,6 +149,32 @@ test("after a rehearsal, doctor does not advise copying the incarnation behind a
     expect((await run(["doctor", "--env", "staging"])).stdout).toMatch(/HALO_INCARNATION is 1\n *→ use the deployed/);
   }));
 
+test.for([
+  { service: "app-halo", fields: {}, line: /✗ incarnation .* is 1\n *→ use the deployed/ },
+  {
+    service: "app-halo-dev",
+    fields: {},
+    line: /- incarnation .* leads to app-halo-dev, but the file deploys app-halo\n/,
+  },
+  { service: "app-halo", fields: { account_id: "b" }, line: /- incarnation .* app-halo in another account\n/ },
+])(
+  "doctor compares incarnations only with the Worker that the file deploys: $service $fields",
+  ({ service, fields, line }) =>
+    withLostStaging(async (bound) => {
+      bound.deployment.deploy({ ...VARIABLES, HALO_HOME: "weur:enam", HALO_INCARNATION: "2:enam" });
+      await bound.operator.untilSettled();
+      mkdirSync("halo");
+      const halo = { ...configuration(), name: "app-halo", main: "../index.ts", ...fields };
+      writeFileSync("halo/wrangler.jsonc", JSON.stringify(halo));
+      const services = [{ binding: "HALO", service, entrypoint: "HaloEntrypoint" }];
+      writeFileSync(
+        "wrangler.jsonc",
+        JSON.stringify({ name: "app", compatibility_date: "2026-11-01", account_id: "a", services }),
+      );
+      expect((await runInProject({ [service]: bound }, ["doctor"])).stdout).toMatch(line);
+    }),
+);
+
 test("doctor compares a cluster with the environment that a .env file selects for its binding", () =>
   withLostStaging(async (staging) => {
     vi.stubEnv("CLOUDFLARE_ENV", undefined);

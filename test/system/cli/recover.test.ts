@@ -205,6 +205,9 @@ test("doctor fails if the next deployment would return to the lost home", () => 
   ]);
   expect(checkIncarnation(view, { ...local, incarnation: 2 })).toEqual([]);
   expect(checkIncarnation(view, undefined)).toEqual([]);
+  expect(checkIncarnation(view, { ...local, incarnation: 3 })).toMatchObject([
+    { verdict: "fail", advice: expect.stringMatching(/^if a recovery .* is pending, deploy .* from staging, restore/) },
+  ]);
 });
 
 test("doctor warns of a standby that is further behind than it may be", () => {

@@ -60,13 +60,13 @@ describe.each<[string, Change, string]>([
 
   test("a dead shard beside a stopped one keeps its advice", () => {
     const view = viewOf(stopped, shardWith(1, [DEAD, DEAD, DEAD], BLOCKED));
-    expect(adviceOf(view).commits).toMatch(new RegExp(`${remedy}.* shard 1, .*restart the replicas.*lost-region`));
+    expect(adviceOf(view).commits).toMatch(new RegExp(`${remedy}.* shard 1, .*shard-down`));
     expect(verdictOf(view).problems[0]?.advice).toContain("doctor");
   });
 
   test("a dead replica keeps its advice, in the stopped shard or in another", () => {
     const mixed = viewOf(shardWith(0, [{}, DEAD, limited], BLOCKED));
-    expect(adviceOf(mixed).commits).toMatch(new RegExp(`${remedy}.*restart the replicas`));
+    expect(adviceOf(mixed).commits).toMatch(new RegExp(`${remedy}.*shard-down`));
     expect(verdictOf(mixed).problems.map(({ advice }) => advice)).toContainEqual(expect.stringContaining("replaces"));
     const beside = viewOf(stopped, shardWith(1, [{}, {}, DEAD]));
     expect(adviceOf(beside).replicas).toMatch(new RegExp(`${remedy}.* shard 1, .*replica replace`));
@@ -75,8 +75,11 @@ describe.each<[string, Change, string]>([
 
   test("a replica that cannot call its peers is at fault only if one of them works", () => {
     const outbound: Change = { health: "faulty", fault: "outbound" };
-    expect(adviceOf(viewOf(shardWith(0, [outbound, limited, limited]))).replicas).not.toMatch(INTERVENTION);
-    expect(adviceOf(viewOf(shardWith(0, [outbound, limited, {}]))).replicas).toContain("replica replace");
+    const confirmed = { atMs: 0, faulty: [{ name: replicaView({ shard: 0, replica: 0 }).name, fault: "outbound" }] };
+    expect(adviceOf(viewOf(shardWith(0, [outbound, limited, limited])), confirmed).replicas).not.toMatch(INTERVENTION);
+    expect(adviceOf(viewOf(shardWith(0, [outbound, limited, {}])), confirmed).replicas).toContain(
+      "replica replace 0 0",
+    );
   });
 
   test("a damaged shard keeps its advice", () => {
@@ -86,7 +89,7 @@ describe.each<[string, Change, string]>([
 
 test("without a limit, a dead shard and a silent Directory get no advice about limits", () => {
   const advice = adviceOf(viewOf(shardWith(0, [DEAD, DEAD, DEAD], BLOCKED)), null);
-  expect(advice.commits).toMatch(/^check cloudflarestatus.*restart the replicas.*lost-region/);
+  expect(advice.commits).toMatch(/^failed calls .*cloudflarestatus.*shard-down/);
   expect(advice["last health check"]).toContain("may be restarting");
   expect(Object.values(advice).join()).not.toMatch(/quota|limit/);
 });

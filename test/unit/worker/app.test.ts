@@ -524,7 +524,8 @@ describe("GET /v1/status", () => {
   it("asks every replica, and gives a reason for each one that does not answer", async () => {
     const { call, port, clock } = setUp();
     const leader = { name: "halo:test:s0:r0:g1", replica: 0, role: "leader" } as ReplicaStatus;
-    port.onStatus = ({ replica }) => (replica === 0 ? leader : replica === 1 ? new Error("secret path") : "silence");
+    port.onStatus = ({ replica }) =>
+      replica === 0 ? leader : replica === 1 ? Object.assign(new Error("secret path"), { remote: true }) : "silence";
     const pending = call("GET", "/v1/status");
     await settle();
     await clock.pass(1_000);
@@ -539,7 +540,7 @@ describe("GET /v1/status", () => {
           shard: 0,
           replicas: [
             leader,
-            { name: "halo:test:s0:r1:g1", replica: 1, region: "enam", error: "refused" },
+            { name: "halo:test:s0:r1:g1", replica: 1, region: "enam", error: "failed" },
             { name: "halo:test:s0:r2:g1", replica: 2, region: "apac", error: "no answer within 1000 ms" },
           ],
         },

@@ -1,0 +1,85 @@
+// Pure. Advises on replicas that are unhealthy, and on shards that cannot commit.
+//
+// The rule: a failed call alone is no evidence against a replica, because the platform or the network may be at fault.
+// So the advice names a replacement only for a fault that a replica reports, or that the health check has confirmed.
+// It leaves restarts and recoveries to the runbook, which first has the operator read the error.
+
+import { FORMAT_ADVICE } from "../../common/format.ts";
+import type { ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
+import { platformLimitAt } from "../../worker/admin/faults.ts";
+import { isOnlyLimited, replicasOf } from "../../worker/admin/limit-advice.ts";
+import { refusesFormat } from "../shared/formats.ts";
+import { adviceFor } from "./limits.ts";
+
+/** A fault that the last health check has recorded. */
+export interface RecordedFault {
+  readonly name: string;
+  readonly fault: string;
+}
+
+const FAILED_CALLS =
+  "failed calls can be temporary: check cloudflarestatus.com, retry, and see docs/operate/runbooks/shard-down.md";
+const CATCHING_UP = "wait while it copies its shard; if this lasts, see docs/operate/runbooks/replica-lags.md";
+
+/** The faults that an examination infers from failed calls. A replica reports the others, or its data shows them. */
+const INFERRED: ReadonlySet<ReplicaView["fault"]> = new Set(["write_failed", "outbound", "inbound"] as const);
+
+/** Returns the advice for shards that cannot commit. */
+export function adviceForBlocked(blocked: readonly ShardView[]): string {
+  return adviceFor(blocked, storageAdvice(blocked) ?? FAILED_CALLS);
+}
+
+/** Returns the advice for the unhealthy or missing replicas of `affected`, which are some of `shards`. */
+export function adviceForReplicas(
+  affected: readonly ShardView[],
+  shards: readonly ShardView[],
+  recorded: readonly RecordedFault[],
+): string {
+  const replicas = replicasOf(affected.filter((shard) => !isOnlyLimited(shard)));
+  return adviceFor(affected, adviceBeforeReplacing(shards) ?? adviceByEvidence(replicas, recorded));
+}
+
+function adviceByEvidence(replicas: readonly ReplicaView[], recorded: readonly RecordedFault[]): string {
+  const failed = replicas.find((replica) => hasFailed(replica, recorded));
+  if (failed === undefined) return replicas.every(({ health }) => health === "alive") ? CATCHING_UP : FAILED_CALLS;
+  // The command names the replica, because the finding may also list others against which there is no evidence.
+  const command = `npx halo-cache replica replace ${failed.shard} ${failed.replica}`;
+  return `the health check replaces a replica that fails for 15 minutes; to do so now, run \`${command}\``;
+}
+
+/** Whether the replica reports a fault of its own, or fails now as it did in the last health check. */
+function hasFailed(replica: ReplicaView, recorded: readonly RecordedFault[]): boolean {
+  const { name, health, fault } = replica;
+  if (platformLimitAt(replica) !== undefined) return false;
+  if (fault === undefined) return health === "dead";
+  return !INFERRED.has(fault) || recorded.some((found) => found.name === name && found.fault === fault);
+}
+
+/**
+ * Returns advice if full storage, a format or damage stops a shard, because a new replica would not fix these. Returns
+ * undefined for other causes.
+ */
+function storageAdvice(shards: readonly ShardView[]): string | undefined {
+  if (shards.some(({ replicas }) => replicas.some(refusesFormat))) return FORMAT_ADVICE;
+  const isDamaged = ({ fault }: ShardView["replicas"][number]) => fault === "damaged" || fault === "lost_entries";
+  const damaged = shards.find(({ replicas }) => replicas.filter(isDamaged).length > replicas.length / 2);
+  if (damaged !== undefined)
+    return `if this persists, run \`npx halo-cache repair ${damaged.shard}\`: see docs/operate/runbooks/repair.md`;
+  const isFull = ({ replicas }: ShardView) =>
+    replicas.filter(({ fault }) => fault === "full").length > replicas.length / 2;
+  return shards.some(isFull)
+    ? "free storage in the account or on the disk, then delete values or add a shard"
+    : undefined;
+}
+
+/**
+ * Returns advice if replacing a replica would not help, could lose data, or is impossible. Returns undefined if a
+ * replica can be replaced.
+ */
+function adviceBeforeReplacing(shards: readonly ShardView[]): string | undefined {
+  const isBlocked = shards.some((shard) => shard.cannotCommit !== undefined && !isOnlyLimited(shard));
+  if (isBlocked) return storageAdvice(shards) ?? "first follow the advice of the check `commits`";
+  return shards.some(({ replicas }) => replicas.some(({ fault }) => fault === "diverged"))
+    ? "run `npx halo-cache verify`, and read docs/operate/runbooks/replicas-differ.md before you replace a replica"
+    : storageAdvice(shards);
+}
