@@ -12,6 +12,7 @@ import type { WatchEvent } from "./watch.ts";
 const INTERVAL_MS = 500;
 /** How long a successor may answer without voting before the command wakes its group. */
 const WAKE_AFTER_MS = 3_000;
+const SILENT_MS_MAX = 60_000;
 
 /**
  * Pure. Returns how many slots have to move and how many replicas are to be added before the change of `epoch` is
@@ -67,9 +68,12 @@ export interface Wait {
    * Otherwise the wait covers all replicas.
    */
   readonly only?: { readonly shard: number; readonly replica: number };
+  /** Ends the wait with this error once the successor has not answered for `SILENT_MS_MAX`. Absent: it waits on. */
+  readonly ifSilent?: CliError | undefined;
 }
 
-export async function waitUntilSettled(session: Session, { epoch, until, total, only }: Wait): Promise<ClusterView> {
+export async function waitUntilSettled(session: Session, wait: Wait): Promise<ClusterView> {
+  const { epoch, until, total, only, ifSilent } = wait;
   const { watchCluster } = await import("./watch.ts");
   const progress = new Progress(session.out, until);
   const events = watchCluster(await session.admin(), { intervalMs: INTERVAL_MS, signal: session.signal });
@@ -78,6 +82,7 @@ export async function waitUntilSettled(session: Session, { epoch, until, total, 
   let most = total ?? 0;
   let told: string | undefined;
   const wakeFor = groupWaker(session);
+  let answeredMs = Date.now();
   try {
     for await (const event of events) {
       if (event.kind !== "view") {
@@ -92,7 +97,10 @@ export async function waitUntilSettled(session: Session, { epoch, until, total, 
       most = Math.max(most, left);
       if (total !== undefined) progress.at(most - left, most);
       if (left === 0) return event.view;
-      await wakeFor(successorIn(event.view, only));
+      const successor = successorIn(event.view, only);
+      if (successor?.error === null) answeredMs = Date.now();
+      if (ifSilent !== undefined && Date.now() - answeredMs > SILENT_MS_MAX) break;
+      await wakeFor(successor);
     }
   } catch (error) {
     if (!session.signal.aborted)
@@ -104,7 +112,7 @@ export async function waitUntilSettled(session: Session, { epoch, until, total, 
   } finally {
     progress.end();
   }
-  throw new Error("a watch does not end by itself");
+  throw ifSilent ?? new Error("a watch does not end by itself");
 }
 
 function note(progress: Progress, event: Exclude<WatchEvent, { kind: "view" }>): void {

@@ -8,7 +8,7 @@ import { shardNames } from "../view.ts";
 import type { Check } from "./check.ts";
 
 const ADVICE =
-  "move back with `npx halo-cache home move <former region>`, or try another object with `npx halo-cache replica replace <shard> <replica>`";
+  "move back with `npx halo-cache home move <former region>`, or try another object with `npx halo-cache replica replace <shard> <replica> --region <former region>`";
 
 /**
  * Makes the check `commits` advise a replacement for such shards, although only calls have failed. That is safe,

@@ -20,7 +20,7 @@ export interface JobOptions {
 const ATTEMPTS_MAX = 4;
 /** The pause after the first failed attempt, in milliseconds. It doubles with each further one. */
 const PAUSE_MS = 500;
-const RESUME = "run the command again to resume";
+const RESUME = "run the command again to resume, within 26 hours";
 const SKIPPED =
   "skipped keys expire within a minute, or are too new for KV's caches and may still differ: to compare them, run the command again in two minutes";
 const TOO_RECENT = `skipped writes are too new for KV's caches: run the command again. If a busy key keeps causing them, first set "read" to "halo", and deploy`;

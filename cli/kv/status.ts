@@ -42,7 +42,7 @@ export interface Report {
  * The advice is conditional, because the binding no longer names its KV binding in phase 4.
  */
 const LAST_STEP_OF_SERVICE =
-  "if Halo's Worker still binds the old KV namespace, remove that binding, and deploy that Worker; otherwise nothing is left to do";
+  "if Halo's Worker still binds the old KV namespace, remove that binding once no code and no service binding uses it, and deploy that Worker; otherwise nothing is left to do";
 
 /** Without a name, shows every KV binding of the configuration. */
 export async function showStatus(session: Session, name: string | undefined): Promise<void> {

@@ -163,11 +163,13 @@ export async function migrateKV(halo: Halo, options: KVMigration, job: KVJob): P
   known(job, { name: STRING, waitMs: MILLISECONDS, repair: BOOLEAN, restart: BOOLEAN });
   const migration = await new Migration(new KVStore(halo), options).inEffect();
   const passes = checkedPasses(job, migration);
-  const key = `${migration.store.name}/${job.name}${job.repair ? "-repair" : ""}`;
+  const keyOf = (repairs: boolean | undefined) => `${migration.store.name}/${job.name}${repairs ? "-repair" : ""}`;
+  const key = keyOf(job.repair);
   const { read } = migration;
-  const { waitMs = KV_STALE_MS } = job;
+  const { waitMs: askedMs = KV_STALE_MS } = job;
   const saved = job.restart ? undefined : await migration.records.get<Saved>(key, json);
-  const resumed = saved !== undefined && isResumable(saved, read, waitMs) ? saved : undefined;
+  const resumed = saved !== undefined && isResumable(saved, read, askedMs) ? saved : undefined;
+  const waitMs = resumed?.waitMs ?? askedMs;
   const start = {
     pass: passes[0] ?? "done",
     startedAt: Date.now(),
@@ -180,7 +182,7 @@ export async function migrateKV(halo: Halo, options: KVMigration, job: KVJob): P
   // An export would overwrite a missed write with Halo's older entry.
   if (before.pass.startsWith("export") && (await hasMissedWrites(migration)))
     throw new TypeError("Halo has missed writes that KV has. Run `npx halo-cache kv repair` first.");
-  const { isComplete, ...after } = await step(migration, job, before);
+  const { isComplete, ...after } = await step(migration, { ...job, waitMs }, before);
   const isClean = (after.examples ?? before.examples).length === 0;
   // Withdraws an earlier success at the first difference, because the run may never reach its end. With `read: "halo"`
   // the record stays, because KV may be the store that is behind.
@@ -189,13 +191,13 @@ export async function migrateKV(halo: Halo, options: KVMigration, job: KVJob): P
   const rest = passes.slice(passes.indexOf(before.pass) + 1).filter((pass) => pass !== "confirm" || hasGoneBack);
   const next = { pass: rest[0] ?? "done", keys: 0, cursor: "", wait: undefined };
   const progress: KVProgress = { ...before, ...after, ...(isComplete && next) };
+  // A backfill saves its runs with and without `repair` apart. A new difference or a success outdates the other run,
+  // which would otherwise resume behind the differing key, or report differences that are gone.
+  const isNews = progress.counts.different > before.counts.different || (isClean && progress.pass === "done");
+  if (isNews && job.name === "backfill") await migration.records.delete(keyOf(!job.repair));
   if (progress.pass !== "done") {
     const dueAt = progress.wait?.endsAt ?? Date.now();
-    await migration.records.set(
-      key,
-      { read, waitMs: resumed?.waitMs ?? waitMs, dueAt, progress } satisfies Saved,
-      json,
-    );
+    await migration.records.set(key, { read, waitMs, dueAt, progress } satisfies Saved, json);
     return progress;
   }
   if (job.name !== "reconcile") await migration.gate.expireKVCheck();

@@ -200,7 +200,8 @@ async function take({ event, data }: EventSourceMessage, ended: AbortSignal): Pr
     const next = isFailing(view.value) ? first : await confirmed(first, read);
     if (ended.aborted) return;
     takeSample(first);
-    takeView(next);
+    // Only the stream's views have the plan's interval.
+    takeView(first.planIntervalMs === undefined ? next : { ...next, planIntervalMs: first.planIntervalMs });
   } else if (event === SAMPLE_EVENT) {
     sampleReport.value = JSON.parse(data) as SampleReport;
   }

@@ -71,6 +71,26 @@ test.for([1, 3])("with %i replicas, a repeated move replaces nothing until the l
   }),
 );
 
+test("a repeated move does not replace a voter because one call to it has failed", () =>
+  afterFailedMove(3, async (cluster) => {
+    const { deployment, operator, time } = cluster;
+    const [shard] = await operator.shards();
+    const voter = shard?.replicas.find(({ name, region }) => region === "weur" && name !== shard.leader);
+    const endMs = time.nowMs + 1_500;
+    deployment.onCall = ({ to }) => {
+      if (deployment.objects.get(to)?.region === "eeur" || (to === voter?.name && time.nowMs < endMs))
+        throw new Error("Network connection lost.");
+    };
+    await move(cluster, "eeur");
+    expect((await operator.published()).epoch).toBe(1);
+  }));
+
+test("a repeated move fails if the last successor stays silent", () =>
+  afterFailedMove(3, async (cluster) => {
+    const { status, stderr } = await cluster.time.until(runCli(cluster, ["home", "move", "eeur", "--yes"]));
+    expect([status, stderr]).toEqual([EXIT.failed, expect.stringContaining("has not answered for a minute")]);
+  }));
+
 test("a move first replaces a replica that does not answer", () =>
   withShard(3, async (cluster) => {
     await cluster.operator.shards();

@@ -47,6 +47,8 @@ export function isSuccessOf<M extends KeyMutation>(mutation: M, outcome: Outcome
 
 /** Whether a client has asked for the mutation. A transaction over several shards counts once, at its commit point. */
 export function isClientWrite(mutation: Mutation): boolean {
+  // A read renews a sliding lifetime with such a touch.
+  if (mutation.kind === "touch" && mutation.isAccess === true) return false;
   return mutation.kind === "purge" || mutation.kind === "decide" || isKeyMutation(mutation);
 }
 

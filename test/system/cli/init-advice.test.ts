@@ -188,6 +188,12 @@ test("init --beside warns of each setting of the application that Halo's Worker 
   expect(stdout).toMatch(/HALO_TOKENS in .*Make it a secret/);
 });
 
+test("init --beside does not advise moving a setting that would select another cluster or home", async () => {
+  const project = await createProject({ vars: { HALO_CLUSTER: "old", HALO_HOME: "enam" } });
+  const { stdout } = await project.init("--beside", "--home", "weur");
+  for (const name of ["HALO_CLUSTER", "HALO_HOME"]) expect(stdout).toMatch(new RegExp(`${name} in .*Remove it`));
+});
+
 test("token new does not advise a secret for a Worker that binds to another's Halo", async () => {
   const project = await createProject({
     services: [{ binding: "HALO", service: "halo", entrypoint: "HaloEntrypoint" }],
