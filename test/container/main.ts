@@ -189,11 +189,12 @@ try {
     const small = new Container({ ...common, data: ONE_SHARD_DISK_BYTES, environment: variables });
     containers.push(small);
     await untilReady(place, small);
-    small.run("sh", "-c", `head -c ${ONE_SHARD_DISK_BYTES / 2} /dev/zero > /data/filler`);
     const headers = { Authorization: `Bearer ${place.token}`, "Halo-Namespace": "kept" };
     const body = randomBytes(VALUE_BYTES);
     const put = (url: string) => fetch(url, { method: "PUT", headers, body });
-    const stored: string[] = [];
+    const stored = [`${place.url}/v1/kv/first`];
+    assert.ok((await put(`${place.url}/v1/kv/first`)).ok);
+    small.run("sh", "-c", `head -c ${ONE_SHARD_DISK_BYTES / 2} /dev/zero > /data/filler`);
     for (;;) {
       const url = `${place.url}/v1/kv/${stored.length}`;
       const { ok, status } = await put(url);
@@ -205,7 +206,6 @@ try {
       stored.push(url);
       assert.ok(stored.length * VALUE_BYTES < ONE_SHARD_DISK_BYTES, "more fits onto the disk than it has");
     }
-    assert.ok(stored.length > 0);
     small.run("rm", "/data/filler");
     await untilReady(place, small);
     await until("it takes writes", async () => (await put(`${place.url}/v1/kv/again`)).ok, {

@@ -1,27 +1,35 @@
 // Tells the replicas (replica.ts) when the volume is nearly full, by creating a file beside their databases. They must
 // stop taking new data before the volume is full, because SQLite cannot even delete on a full disk.
 
-import { rm, statfs, writeFile } from "node:fs/promises";
+import { appendFile, readdir, rm, statfs, truncate } from "node:fs/promises";
 import path from "node:path";
-import { DISK_CHECK_MS, LOW_DISK_FILE } from "./disk-space.ts";
+import { DISK_CHECK_MS, LOW_DISK_FILE, MIB, reserveOf, shortfallOf } from "./disk-space.ts";
 
-/** The space to keep free for deletions, checkpoints and merges. On a small volume, it is RESERVE_SHARE of the size. */
-const RESERVE_BYTES_MAX = 512 * 1024 * 1024;
-const RESERVE_SHARE = 1 / 4;
+/** The path of a replica's database: the folder of its class (runtime-config.ts), and the object's ID. */
+const REPLICA_DATABASE = /-HaloReplica.[0-9a-f]{64}\.sqlite$/;
 
 /** Checks the volume of `databases` now, and then regularly. Returns a function that stops the checks. */
 export async function watchDisk(databases: string, measure = (path: string) => statfs(path)): Promise<() => void> {
   const file = path.join(databases, LOW_DISK_FILE);
-  let wasLow: boolean | undefined;
+  let written: number | "absent" | undefined;
   const check = async (): Promise<void> => {
-    const { bavail, blocks, bsize } = await measure(databases);
-    const isLow = bavail * bsize < Math.min(RESERVE_BYTES_MAX, RESERVE_SHARE * blocks * bsize);
-    if (isLow !== wasLow) await (isLow ? writeFile(file, "") : rm(file, { force: true }));
-    wasLow = isLow;
+    const [{ bavail, blocks, bsize }, replicas] = await Promise.all([measure(databases), countReplicas(databases)]);
+    const freeBytes = bavail * bsize;
+    const isLow = freeBytes < reserveOf(blocks * bsize, replicas);
+    const length = isLow ? Math.ceil(shortfallOf(freeBytes, replicas) / MIB) : "absent";
+    if (length === written) return;
+    if (length === "absent") await rm(file, { force: true });
+    else await appendFile(file, "").then(() => truncate(file, length));
+    written = length;
   };
   // Ignores a failed check, because the timer soon runs the next one.
   const checkOrSkip = () => check().catch(() => undefined);
   await checkOrSkip();
   const timer = setInterval(checkOrSkip, DISK_CHECK_MS).unref();
   return () => clearInterval(timer);
+}
+
+/** Counts the replicas' databases. Their number follows the shards and homes, which change while the container runs. */
+async function countReplicas(databases: string): Promise<number> {
+  return (await readdir(databases, { recursive: true })).filter((name) => REPLICA_DATABASE.test(name)).length;
 }

@@ -1,7 +1,7 @@
 // The container's replica: Halo's own, which also knows whether the volume is nearly full (disk-watch.ts).
 
 import { ReplicaObject } from "../../durable/index.ts";
-import { DISK_CHECK_MS, hasFreePages, LOW_DISK_FILE } from "./disk-space.ts";
+import { DISK_CHECK_MS, hasFreePages, LOW_DISK_FILE, MIB } from "./disk-space.ts";
 
 /** Bindings of runtime-config.ts: the directory of all databases, and the name of the replicas' folder in it. */
 interface DiskBindings {
@@ -19,7 +19,7 @@ let hadSpaceMs = Number.NEGATIVE_INFINITY;
 export class HaloReplica extends ReplicaObject {
   #checkedMs = Number.NEGATIVE_INFINITY;
   /** The last check that found the volume nearly full, with the size of this object's database file. */
-  #low: { readonly checkedMs: number; readonly fileBytes: number } | undefined;
+  #low: { readonly checkedMs: number; readonly fileBytes: number; readonly shortfallBytes: number } | undefined;
 
   protected override isDiskFull(): boolean {
     if (Date.now() >= this.#checkedMs + DISK_CHECK_MS) {
@@ -27,15 +27,26 @@ export class HaloReplica extends ReplicaObject {
       this.ctx.waitUntil(this.#check(this.#checkedMs));
     }
     if (this.#low === undefined || this.#low.checkedMs < hadSpaceMs) return false;
-    return !hasFreePages(this.#low.fileBytes, this.ctx.storage.sql.databaseSize);
+    return !hasFreePages(this.#low.fileBytes, this.ctx.storage.sql.databaseSize, this.#low.shortfallBytes);
   }
 
-  async #check(checkedMs: number): Promise<void> {
+  /** Waits for a check of the volume, because an instance that this call has woken has no result yet. */
+  override async status(...args: Parameters<InstanceType<typeof ReplicaObject>["status"]>) {
+    const isLow = await this.#check(Date.now());
+    const status = await super.status(...args);
+    return isLow ? { ...status, isVolumeLow: true as const } : status;
+  }
+
+  /** Returns whether the volume is nearly full, and records the result. */
+  async #check(checkedMs: number): Promise<boolean> {
     const { DATABASES, REPLICA_FOLDER } = this.env as DiskBindings;
     const head = (file: string) => DATABASES.fetch(`http://databases/${file}`, { method: "HEAD" });
-    if ((await head(LOW_DISK_FILE)).ok) {
+    const lengthOf = ({ headers }: Response) => Number(headers.get("Content-Length"));
+    const marker = await head(LOW_DISK_FILE);
+    if (marker.ok) {
       const file = await head(`${REPLICA_FOLDER}/${this.ctx.id}.sqlite`);
-      this.#low = { checkedMs, fileBytes: Number(file.headers.get("Content-Length")) };
+      this.#low = { checkedMs, fileBytes: lengthOf(file), shortfallBytes: lengthOf(marker) * MIB };
     } else hadSpaceMs = Math.max(hadSpaceMs, checkedMs);
+    return marker.ok;
   }
 }

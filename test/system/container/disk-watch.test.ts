@@ -1,24 +1,67 @@
-import { existsSync, type StatsFs } from "node:fs";
-import { mkdtemp, rm } from "node:fs/promises";
+import { existsSync, type StatsFs, statSync } from "node:fs";
+import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { LOW_DISK_FILE } from "../../../tools/container/disk-space.ts";
+import { hasFreePages, LOW_DISK_FILE, MIB } from "../../../tools/container/disk-space.ts";
 import { watchDisk } from "../../../tools/container/disk-watch.ts";
 
-test.each([
-  { volumeMiB: 10_000, reserveMiB: 512 },
-  { volumeMiB: 100, reserveMiB: 25 },
-])("a volume of $volumeMiB MiB is marked while less than $reserveMiB MiB are free", async (sizes) => {
+/** Creates the files that workerd keeps for `count` objects of a class. */
+async function createObjects(directory: string, className: string, count: number): Promise<void> {
+  const folder = path.join(directory, `halo-${className}`);
+  await mkdir(folder, { recursive: true });
+  const ids = Array.from({ length: count }, (_, index) => String(index).padStart(64, "a"));
+  const files = ids.flatMap((id) => [`${id}.sqlite`, `${id}.sqlite-wal`, `${id}.sqlite-shm`]);
+  for (const file of ["metadata.sqlite", ...files]) await writeFile(path.join(folder, file), "");
+}
+
+/** Watches a volume with these replicas. A test changes its free space in `volume.bavail`, in MiB. */
+async function watched(volumeMiB: number, freeMiB: number, replicas: number) {
   const directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
-  const volume = { bsize: 1024 * 1024, blocks: sizes.volumeMiB, bavail: sizes.reserveMiB - 1 };
+  await createObjects(directory, "HaloReplica", replicas);
+  await createObjects(directory, "HaloDirectory", 1);
+  const volume = { bsize: MIB, blocks: volumeMiB, bavail: freeMiB };
   const stop = await watchDisk(directory, async () => volume as StatsFs);
   onTestFinished(async () => {
     stop();
     await rm(directory, { recursive: true });
   });
-  const isMarked = () => existsSync(path.join(directory, LOW_DISK_FILE));
+  return { directory, volume, isMarked: () => existsSync(path.join(directory, LOW_DISK_FILE)) };
+}
+
+test.each([
+  { volumeMiB: 10_000, replicas: 3, reserveMiB: 512 },
+  { volumeMiB: 10_000, replicas: 12, reserveMiB: 576 },
+  { volumeMiB: 1_000, replicas: 3, reserveMiB: 250 },
+  { volumeMiB: 256, replicas: 3, reserveMiB: 144 },
+])("$volumeMiB MiB with $replicas replicas are marked while less than $reserveMiB MiB are free", async (sizes) => {
+  const { volume, isMarked } = await watched(sizes.volumeMiB, sizes.reserveMiB - 1, sizes.replicas);
   expect(isMarked()).toBe(true);
   volume.bavail = sizes.reserveMiB;
   await expect.poll(isMarked, { timeout: 30_000 }).toBe(false);
+});
+
+test("the reserve grows when a shard is added", async () => {
+  const { directory, isMarked } = await watched(512, 200, 3);
+  expect(isMarked()).toBe(false);
+  await createObjects(directory, "HaloReplica", 6);
+  await expect.poll(isMarked, { timeout: 30_000 }).toBe(true);
+});
+
+test("the mark tells how much of each replica's working space the volume lacks", async () => {
+  const { directory, volume } = await watched(10_000, 500, 3);
+  const shortfallMiB = () => statSync(path.join(directory, LOW_DISK_FILE)).size;
+  expect(shortfallMiB()).toBe(0);
+  volume.bavail = 54;
+  await expect.poll(shortfallMiB, { timeout: 30_000 }).toBe(30);
+});
+
+test.each([
+  { fileMiB: 64, shortfallMiB: 0, freeMiB: 8 },
+  { fileMiB: 1_000, shortfallMiB: 0, freeMiB: 16 },
+  { fileMiB: 64, shortfallMiB: 30, freeMiB: 30 },
+])("a file of $fileMiB MiB needs $freeMiB MiB of free pages at a shortfall of $shortfallMiB MiB", (sizes) => {
+  const takesWrites = (freeBytes: number) =>
+    hasFreePages(sizes.fileMiB * MIB, sizes.fileMiB * MIB - freeBytes, sizes.shortfallMiB * MIB);
+  expect([takesWrites(sizes.freeMiB * MIB), takesWrites(sizes.freeMiB * MIB - 1)]).toEqual([true, false]);
 });
