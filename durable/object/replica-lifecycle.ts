@@ -55,7 +55,7 @@ export class ReplicaLifecycle {
         return refusingReplica(known);
       }
       const hasPeers = ownership.placed(parseReplicaName(name)?.shard ?? -1).length > 1;
-      const refusal = limitRefusal(limit, timers.now());
+      const refusal = limitRefusal(limit, this.#parts.ports, timers.now());
       // If the shard has other replicas, a full database only makes this one unavailable, because they may have space.
       const isLocal = limit === "full" && hasPeers;
       return refusingReplica(isLocal ? { status: "unavailable", reason: refusal.reason, term: 0 } : refusal);

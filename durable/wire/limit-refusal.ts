@@ -9,7 +9,19 @@ export const LIMIT_REASONS: Readonly<Record<StorageLimit, string>> = {
   quota: "the free plan's daily quota of rows written is used up, and resets at 00:00 UTC",
 };
 
-export function limitRefusal(limit: StorageLimit, nowMs: number): Extract<Refusal, { status: "full" }> {
-  const refusal = { status: "full", reason: LIMIT_REASONS[limit] } as const;
+const VOLUME_REASON = "the container's volume is nearly full: enlarge it, or delete values";
+
+/** A host that defines `isDiskFull` keeps all shards on one volume, so another shard would add no space. */
+interface Host {
+  readonly isDiskFull?: (() => boolean) | undefined;
+}
+
+/** Returns what a caller is told about a limit that the storage of this host has reached. */
+export function limitReason(limit: StorageLimit, host: Host): string {
+  return limit === "full" && host.isDiskFull !== undefined ? VOLUME_REASON : LIMIT_REASONS[limit];
+}
+
+export function limitRefusal(limit: StorageLimit, host: Host, nowMs: number): Extract<Refusal, { status: "full" }> {
+  const refusal = { status: "full", reason: limitReason(limit, host) } as const;
   return limit === "quota" ? { ...refusal, resetsInMs: quotaResetsInMs(nowMs) } : refusal;
 }

@@ -1,6 +1,7 @@
 // The programs of the container, as its build writes them, without an image. For the image itself, see
 // `npm run test:container`.
 
+import { spawnSync } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
@@ -95,10 +96,19 @@ test("race: a follower that last checked a full volume does not stop writes afte
   for (let count = 0; count < 6; count++) expect(await failureOfWrite()).not.toBeInstanceOf(Error);
 });
 
+function capacityCheck(): string | undefined {
+  const env = { ...process.env, HALO_URL: cluster.url, HALO_TOKEN: cluster.token };
+  const { stdout } = spawnSync(path.join(directory, "bin/halo-cache"), ["doctor"], { cwd: directory, env });
+  return /^.* capacity .*$/m.exec(String(stdout))?.[0];
+}
+
 test("on a nearly full volume, writes get 507, while reads and deletes go on", async () => {
+  expect(capacityCheck()).not.toMatch(/volume/);
   for (const key of ["read", "deleted"]) await halo.set(key, 1);
   await writeFile(marker, "");
-  await expect.poll(failureOfWrite, { timeout: 60_000 }).toMatchObject({ status: 507, slug: "storage-full" });
+  expect(capacityCheck()).toMatch(/volume is nearly full/);
+  const refusal = { status: 507, slug: "storage-full", message: expect.stringContaining("volume is nearly full") };
+  await expect.poll(failureOfWrite, { timeout: 60_000 }).toMatchObject(refusal);
   expect(await halo.get("read")).toBe(1);
   await halo.delete("deleted");
   expect(await halo.get("deleted")).toBeUndefined();

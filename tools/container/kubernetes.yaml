@@ -60,8 +60,8 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          # Twelve replicas keep up to 1 GiB each (HALO_STORAGE_BYTES_MAX), and their logs.
-          requests: { storage: 20Gi }
+          # Twelve replicas each need twice their budget of 1 GiB (HALO_STORAGE_BYTES_MAX), plus 256 MiB.
+          requests: { storage: 27Gi }
 ---
 apiVersion: v1
 kind: Service

@@ -9,6 +9,7 @@
 import { databaseBytesMaxOf } from "../../../common/keys/budget.ts";
 import { DamagedStorageError } from "../../persistence/port/damage.ts";
 import { tryWrite } from "../../persistence/port/storage-limit.ts";
+import { LIMIT_REASONS, limitReason } from "../../wire/limit-refusal.ts";
 import type { PeerMessage } from "../../wire/peer-message.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts } from "../host/replica-options.ts";
 
@@ -51,6 +52,11 @@ export class DatabaseSpace {
   /** Whether the database of this replica or of a follower is full. */
   isFull(): boolean {
     return this.isFullHere() || this.#reported().length > 0;
+  }
+
+  /** What a refused caller is told while `isFull()` is true. A larger volume does not raise the limit of a database. */
+  get reason(): string {
+    return this.#isAtLimit() ? LIMIT_REASONS.full : limitReason("full", this.#ports);
   }
 
   /**

@@ -2,7 +2,7 @@
 // refusals that redirect a caller to the leader. Platform-free.
 
 import type { RaftNode } from "../../raft/raft-node.ts";
-import { LIMIT_REASONS, limitRefusal } from "../../wire/limit-refusal.ts";
+import { limitReason, limitRefusal } from "../../wire/limit-refusal.ts";
 import type { Refusal, ReplicaRole } from "../../wire/protocol.ts";
 import type { Driver } from "../driver/driver.ts";
 import { replicaOf } from "../host/ownership.ts";
@@ -13,7 +13,7 @@ import type { ShardReplicaPorts } from "../host/replica-options.ts";
 const AWAITING_MAX = 8_192;
 
 interface LeadershipDeps {
-  readonly ports: Pick<ShardReplicaPorts, "timers">;
+  readonly ports: Pick<ShardReplicaPorts, "isDiskFull" | "timers">;
   readonly isReadReplica: boolean;
   readonly core: RaftNode;
   readonly driver: Driver;
@@ -89,7 +89,9 @@ export class Leadership {
       });
       if (!(await known)) {
         const { limit } = this.#deps.driver;
-        return this.unavailable(limit === undefined ? "no leader was elected in time" : LIMIT_REASONS[limit]);
+        return this.unavailable(
+          limit === undefined ? "no leader was elected in time" : limitReason(limit, this.#deps.ports),
+        );
       }
     }
     return core.status.role === "leader" ? undefined : this.notLeader();
@@ -109,7 +111,7 @@ export class Leadership {
     const { core, driver, ports } = this.#deps;
     const { limit } = driver;
     if (limit === undefined || (limit === "full" && core.status.role !== "leader")) return undefined;
-    return limitRefusal(limit, ports.timers.now());
+    return limitRefusal(limit, ports, ports.timers.now());
   }
 
   /** Replaces a reply that says "not applied, try again" by `limitRefusal`. */

@@ -124,6 +124,7 @@ describe("what is wrong", () => {
     ["last health check", {}, { healthCheck: undefined }, "warn", /not run yet/],
     ["last health check", {}, { healthCheck: null }, "warn", /did not respond/],
     ["capacity", { shards: [shardView({ bytes: 901 }), shardView({ shard: 1 })] }, {}, "warn", /901 B of 1000 B/],
+    ["capacity", { shards: [shardView({ replicas: [replicaView({ volumeLow: true })] })] }, {}, "warn", /volume/],
     ["clock", {}, { askedMs: clusterView().recordedAt + 2_001 }, "warn", /2s of skew/],
     ["clock", {}, { answeredMs: clusterView().recordedAt - 31_000 }, "fail", /31s of skew/],
   ];

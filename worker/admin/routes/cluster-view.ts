@@ -248,6 +248,7 @@ function replicaViewOf(
     health: fault === undefined ? "alive" : "faulty",
     fault,
     damagedSlots: report.damagedSlots && [...report.damagedSlots],
+    volumeLow: report.isVolumeLow,
     error: null,
     role,
     term,
