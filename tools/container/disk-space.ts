@@ -18,13 +18,16 @@ const WORKING_BYTES = 48 * MIB;
 /** The least reserve, which allows for bursts and for other users of the volume. A small volume keeps RESERVE_SHARE. */
 const RESERVE_BYTES = 512 * MIB;
 const RESERVE_SHARE = 1 / 4;
+/** Leaves a volume below the documented minimum some space for data. It would otherwise refuse its first write. */
+const RESERVE_SHARE_MAX = 3 / 4;
 /** Free space that a database file needs inside itself to take writes while the volume is nearly full. */
 const FREE_BYTES_MAX = 16 * MIB;
 const FREE_SHARE = 1 / 8;
 
 /** The free space below which a volume with this many replicas is nearly full. */
 export function reserveOf(volumeBytes: number, replicas: number): number {
-  return Math.max(Math.min(RESERVE_BYTES, RESERVE_SHARE * volumeBytes), replicas * WORKING_BYTES);
+  const workingBytes = Math.min(replicas * WORKING_BYTES, RESERVE_SHARE_MAX * volumeBytes);
+  return Math.max(workingBytes, Math.min(RESERVE_BYTES, RESERVE_SHARE * volumeBytes));
 }
 
 /** The part of each replica's working space that the volume no longer has. */

@@ -34,6 +34,7 @@ test.each([
   { volumeMiB: 10_000, replicas: 12, reserveMiB: 576 },
   { volumeMiB: 1_000, replicas: 3, reserveMiB: 250 },
   { volumeMiB: 256, replicas: 3, reserveMiB: 144 },
+  { volumeMiB: 60, replicas: 3, reserveMiB: 45 },
 ])("$volumeMiB MiB with $replicas replicas are marked while less than $reserveMiB MiB are free", async (sizes) => {
   const { volume, isMarked } = await watched(sizes.volumeMiB, sizes.reserveMiB - 1, sizes.replicas);
   expect(isMarked()).toBe(true);
