@@ -19,6 +19,7 @@ export interface RecordedFault {
 
 const FAILED_CALLS =
   "failed calls can be temporary: check cloudflarestatus.com, retry, and see docs/operate/runbooks/shard-down.md";
+const OWN_ERROR = "if a replica stays `failed`, read the log, and see docs/operate/runbooks/lost-storage.md";
 const CATCHING_UP = "wait while it copies its shard; if this lasts, see docs/operate/runbooks/replica-lags.md";
 
 /** The faults that an examination infers from failed calls. A replica reports the others, or its data shows them. */
@@ -41,7 +42,10 @@ export function adviceForReplicas(
 
 function adviceByEvidence(replicas: readonly ReplicaView[], recorded: readonly RecordedFault[]): string {
   const failed = replicas.find((replica) => hasFailed(replica, recorded));
-  if (failed === undefined) return replicas.every(({ health }) => health === "alive") ? CATCHING_UP : FAILED_CALLS;
+  if (failed === undefined) {
+    if (replicas.every(({ health }) => health === "alive")) return CATCHING_UP;
+    return replicas.some(({ error }) => error === "failed") ? `${FAILED_CALLS}; ${OWN_ERROR}` : FAILED_CALLS;
+  }
   // The command names the replica, because the finding may also list others against which there is no evidence.
   const command = `npx halo-cache replica replace ${failed.shard} ${failed.replica}`;
   return `the health check replaces a replica that fails for 15 minutes; to do so now, run \`${command}\``;
@@ -51,7 +55,8 @@ function adviceByEvidence(replicas: readonly ReplicaView[], recorded: readonly R
 function hasFailed(replica: ReplicaView, recorded: readonly RecordedFault[]): boolean {
   const { name, health, fault } = replica;
   if (platformLimitAt(replica) !== undefined) return false;
-  if (fault === undefined) return health === "dead";
+  // The successor of an overloaded replica would only add a copy to the shard's load.
+  if (fault === undefined) return health === "dead" && !replica.error?.startsWith("overloaded");
   return !INFERRED.has(fault) || recorded.some((found) => found.name === name && found.fault === fault);
 }
 

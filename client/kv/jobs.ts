@@ -166,10 +166,9 @@ export async function migrateKV(halo: Halo, options: KVMigration, job: KVJob): P
   const keyOf = (repairs: boolean | undefined) => `${migration.store.name}/${job.name}${repairs ? "-repair" : ""}`;
   const key = keyOf(job.repair);
   const { read } = migration;
-  const { waitMs: askedMs = KV_STALE_MS } = job;
   const saved = job.restart ? undefined : await migration.records.get<Saved>(key, json);
-  const resumed = saved !== undefined && isResumable(saved, read, askedMs) ? saved : undefined;
-  const waitMs = resumed?.waitMs ?? askedMs;
+  const resumed = saved !== undefined && isResumable(saved, read, job) ? saved : undefined;
+  const waitMs = Math.max(resumed?.waitMs ?? 0, job.waitMs ?? KV_STALE_MS);
   const start = {
     pass: passes[0] ?? "done",
     startedAt: Date.now(),
@@ -210,11 +209,13 @@ export async function migrateKV(halo: Halo, options: KVMigration, job: KVJob): P
 /**
  * Whether the finished steps of a saved run still count. They do not in these cases:
  * - The phase has changed. The run has not seen the writes between its interruption and the deployment.
- * - The caller asks for a longer wait. The run may have read old values from KV's caches.
+ * - The caller asks for a longer wait. The run may have read old values from KV's caches. A repair is exempt, because
+ *   it applies the wait to each missed write by itself.
  * - The run was abandoned. Code may have written only to KV since, to keys that the run has already compared.
  */
-function isResumable(saved: Saved, read: KVMigration["read"], waitMs: number): boolean {
-  return saved.read === read && saved.waitMs >= waitMs && Date.now() - saved.dueAt < RESUME_MS;
+function isResumable(saved: Saved, read: KVMigration["read"], { name, waitMs = KV_STALE_MS }: KVJob): boolean {
+  const hasWaited = name === "repair" || saved.waitMs >= waitMs;
+  return saved.read === read && hasWaited && Date.now() - saved.dueAt < RESUME_MS;
 }
 
 /**

@@ -93,6 +93,17 @@ test.each([
   }),
 );
 
+test("a replica that a health check has found overloaded is not to be replaced", () =>
+  withCluster(THREE, async (cluster) => {
+    await cluster.halo.set("key", 1);
+    const error = new Error("Durable Object is overloaded. Too many requests queued.");
+    failCalls(cluster, isSecond, Object.assign(error, { overloaded: true }));
+    await cluster.deployment.cron();
+    const found = await doctor(cluster);
+    expect(found.text).toMatch(/dead: \S+:r1:/);
+    expect(found.advice).not.toMatch(INTERVENTION);
+  }));
+
 test("a replica that its peers cannot call is to be replaced only after a health check has found that too", () =>
   withCluster(THREE, async (cluster) => {
     await cluster.halo.set("key", 1);
@@ -107,6 +118,7 @@ test("a replica that its peers cannot call is to be replaced only after a health
   }));
 
 test.each([
+  ["an assertion", new Error("halo: no row for s3cret")],
   ["an object", Object.assign(new Error("no row for s3cret"), { remote: true })],
   ["a reset", Object.assign(new Error("no row for s3cret"), { durableObjectReset: true })],
   ["a bug in the caller", new TypeError("no row for s3cret")],

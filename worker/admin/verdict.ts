@@ -32,7 +32,7 @@ const SUMMARIES = { healthy: "healthy", degraded: "degraded, but all keys are av
 const DOCTOR = "run `npx halo-cache doctor`, which says how to fix it";
 const RETRY = "check again in a few seconds; if this persists, run `npx halo-cache doctor`";
 const REPLACEMENT =
-  "if this lasts, run `npx halo-cache doctor`; a deployment replaces a replica that fails for 15 minutes";
+  "if this lasts, run `npx halo-cache doctor`; the health check replaces a replica that fails for 15 minutes";
 
 export function verdictOf(view: ClusterView): Verdict {
   const { outages, unavailable } = outagesOf(view);

@@ -31,7 +31,11 @@ test.runIf(IS_FULL_EFFORT)("each main rule judges some calls of the batch", asyn
   const options = { workloads: ["hits"], faults: ["resize"] } as const;
   const acrossMoves = await simulateDeployment(4, options);
   expect(acrossMoves.failures.length, failureText(acrossMoves, options)).toBe(0);
-  const judged = judgedCalls([...reports.values(), acrossMoves]);
+  // Few seeds of the batch send a HEAD to a response cache.
+  const pages = { workloads: ["responses"] } as const;
+  const withHeads = await simulateDeployment(13, pages);
+  expect(withHeads.failures.length, failureText(withHeads, pages)).toBe(0);
+  const judged = judgedCalls([...reports.values(), acrossMoves, withHeads]);
   // Vitest hides what a passing test writes to the console.
   process.stdout.write(`${judgedTable(judged)}\n`);
   expect(RULES.filter((rule) => judged[rule] === 0)).toEqual([]);

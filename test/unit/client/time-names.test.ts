@@ -62,7 +62,9 @@ describe("names", () => {
     const wrong = fields.filter(
       ({ name, type }) => breaksRule(name) || (/\bDate\b/.test(type) && !name.endsWith("At")),
     );
-    expect([...new Set(wrong.map(({ entry, name }) => `${entry}: ${name}`))].join(", ")).toBe("unstorage: ttl");
+    expect([...new Set(wrong.map(({ entry, name }) => `${entry}: ${name}`))].join(", ")).toBe(
+      "unstorage: ttl, cachified: ttl",
+    );
   });
 
   test("the fields of the OpenAPI document follow the rule, except in the diagnostics of /v1/status", () => {
