@@ -227,7 +227,9 @@ describe("a shard that cannot commit", () => {
       }
       expect((await cluster.operator.admin.cluster()).shards).toMatchObject([{ cannotCommit: reason }]);
       const { commits } = await doctorFailures(cluster);
-      expect(commits).toContain(`shard 0 cannot commit: ${reason} → ${"advice" in row ? row.advice : "check"}`);
+      expect(commits).toContain(
+        `shard 0 cannot commit: ${reason} → ${"advice" in row ? row.advice : "failed calls can be temporary"}`,
+      );
     }),
   );
 

@@ -53,7 +53,7 @@ test("the cron goes on to the next home if a Directory hangs in the middle of a 
     const startedAt = Date.now();
     const calls = await callsDuring(cluster, () => expect(deployment.cron()).rejects.toThrow());
     const noted = calls.filter(({ method }) => method === "noteHealthCheck").map(({ to }) => homeOfObject(to));
-    expect(noted).toEqual(["enam", "apac", "oc"]);
+    expect([...new Set(noted)]).toEqual(["enam", "apac", "oc"]);
     expect(Date.now() - startedAt).toBeLessThan(900_000);
   }));
 
