@@ -34,8 +34,10 @@ const { importKey } = crypto.subtle;
 Object.assign(crypto.subtle, {
   // `KeyObject.from` needs an extractable key.
   importKey: (...args: unknown[]) => Reflect.apply(importKey, crypto.subtle, args.with(3, true)),
-  digest: async (algorithm: string, data: Data) =>
-    new Uint8Array(createHash(algorithm).update(bytesOf(data)).digest()).buffer,
+  digest: async (algorithm: string | { name: string }, data: Data) => {
+    const hash = createHash(typeof algorithm === "string" ? algorithm : algorithm.name);
+    return new Uint8Array(hash.update(bytesOf(data)).digest()).buffer;
+  },
 });
 
 replace("sign", "HMAC", (key, data) => {

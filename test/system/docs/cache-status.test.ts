@@ -25,7 +25,7 @@ const OTHER_WORDS = [
     "expires",
     "fields",
   ],
-  ...["fetch", "gone", "host", "last-modified", "method", "proxy", "read", "refresh", "stale-if-error"],
+  ...["fetch", "gone", "host", "last-modified", "method", "policy", "proxy", "read", "refresh", "stale-if-error"],
   ...["stale-while-revalidate", "unavailable", "unknown-path", "unreachable", "unstored", "websocket"],
 ];
 const COMMENTS = /\/\*[\s\S]*?\*\/|(?<=^|\s)\/\/.*/gm;
