@@ -243,6 +243,7 @@ describe("the guard", () => {
       "read",
       "registerVoter",
       "reportDemand",
+      "reserveCompactionRows",
       "reviewSize",
       "settleCancelled",
       "settleWiped",
