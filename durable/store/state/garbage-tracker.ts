@@ -43,7 +43,9 @@ export class GarbageTracker {
 
   /** An upload that never becomes a value leaves parts, although nothing is removed. */
   #countStaged(change: number, clockMs: number): void {
-    if (change === 0) return;
+    // Subtracts nothing during a collection. The value's parts may be older than `begin`, which has reset the count, so
+    // they would cancel those of another upload.
+    if (change === 0 || (change < 0 && this.#state?.collection !== undefined)) return;
     const { parts, sinceMs } = this.#state?.staged ?? { parts: 0, sinceMs: clockMs };
     this.#state = { ...this.#state, staged: parts + change > 0 ? { parts: parts + change, sinceMs } : undefined };
   }

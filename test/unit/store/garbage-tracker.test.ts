@@ -5,7 +5,7 @@ import { IDEMPOTENCY_RETENTION_MS } from "../../../common/keys/limits.ts";
 import { decodeBatch, encodeBatch } from "../../../durable/store/batch-codec.ts";
 import { decodeSnapshotChunk, encodeSnapshotChunk } from "../../../durable/store/codec/snapshot-codec.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
-import { OneShard, purge, put, remove, SLOT, tag, touch } from "./one-shard.ts";
+import { OneShard, purge, put, remove, SLOT, stage, tag, touch } from "./one-shard.ts";
 
 const begin = (sinceMs: number): Mutation => ({ kind: "compact", step: "begin", sinceMs });
 const end = (index: number, rest = {}): Mutation => ({ kind: "compact", step: "end", index, ...rest });
@@ -84,6 +84,16 @@ describe("a collection", () => {
     shard.apply(200, remove("a"));
     shard.apply(300, begin(300), { kind: "move", step: "cancel", slot: SLOT, move: 1 }, end(9));
     expect(shard.store.compaction?.garbageSinceMs).toBe(200);
+  });
+
+  test("in which an older upload becomes a value still notes a newer one that breaks off", () => {
+    const shard = collected();
+    const [older, newer] = ["0".repeat(32), "1".repeat(32)] as const;
+    shard.apply(200, stage("b", older, 0, "1"));
+    shard.apply(300, begin(200), stage("c", newer, 0, "2"));
+    const [stored] = shard.apply(400, put("b", "", { parts: { upload: older, count: 1, bytes: 1 } }), end(9));
+    expect(stored?.kind).toBe("stored");
+    expect(shard.store.compaction?.staged?.sinceMs).toBe(300);
   });
 
   test("is followed by another point if a stored result may contain a removed entry", () => {
