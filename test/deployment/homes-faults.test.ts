@@ -53,7 +53,8 @@ test("the cron goes on to the next home if a Directory hangs in the middle of a 
     const startedAt = Date.now();
     const calls = await callsDuring(cluster, () => expect(deployment.cron()).rejects.toThrow());
     const noted = calls.filter(({ method }) => method === "noteHealthCheck").map(({ to }) => homeOfObject(to));
-    expect([...new Set(noted)]).toEqual(["enam", "apac", "oc"]);
+    // A home with data makes a second record, because its first health check starts a periodic compaction.
+    expect(noted).toEqual(["enam", "enam", "apac", "oc", "oc"]);
     expect(Date.now() - startedAt).toBeLessThan(900_000);
   }));
 

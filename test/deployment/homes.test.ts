@@ -95,7 +95,8 @@ describe("the list", () => {
       deployment.deploy({ HALO_HOME: "weur,apac,oc" });
       const checked = await callsDuring(cluster, () => deployment.cron());
       const noted = checked.filter(({ method }) => method === "noteHealthCheck").map(({ to }) => homeOfObject(to));
-      expect([...new Set(noted)]).toEqual([undefined, "apac", "oc"]);
+      // A further home with data makes a second record, because its first health check starts a periodic compaction.
+      expect(noted).toEqual([undefined, "apac", "oc", "oc"]);
       await time.pass(HOUR_MS);
       expect(await callsDuring(cluster, () => time.pass(HOUR_MS))).toEqual([]);
     }));
@@ -126,7 +127,8 @@ describe.for(sweep(["fails", "hangs"] as const))("while the main home %s", (how)
       lose(cluster, undefined, how);
       const calls = await callsDuring(cluster, () => expect(cluster.deployment.cron()).rejects.toThrow());
       const noted = calls.filter(({ method }) => method === "noteHealthCheck").map(({ to }) => homeOfObject(to));
-      expect([...new Set(noted)]).toEqual(["enam", "oc"]);
+      // Each makes a second record, because its first health check starts a periodic compaction.
+      expect(noted).toEqual(["enam", "enam", "oc", "oc"]);
     }));
 });
 
