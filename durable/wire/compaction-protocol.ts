@@ -34,7 +34,7 @@ export type CompactionStep =
  */
 export type CompactionObstacle = "damage" | "limit" | "move" | "transaction";
 
-/** What a copy reports. The first five fields describe its whole log, including entries that it has not applied. */
+/** What a copy reports. The first six fields describe its whole log, including entries that it has not applied. */
 export interface CompactionStatus {
   /** The term of the last entry. With `lastIndex`, it shows which voter has the newest log. */
   readonly lastTerm: number;
@@ -49,6 +49,11 @@ export interface CompactionStatus {
   readonly isCollectionOpen?: true | undefined;
   /** The newest compaction point. Absent if there is none. */
   readonly point?: CompactionPoint | undefined;
+  /**
+   * The revision at which the import of a slot last began, or 0 if none has. Absent if the copy cannot read all its
+   * unapplied entries.
+   */
+  readonly importRevision?: number | undefined;
   /** This copy has finished its work for all compaction points up to this log index. */
   readonly compactedIndex: number;
   /** An upper estimate of the rows that the step `rewrite` would write. */
@@ -63,6 +68,8 @@ export interface CompactionRecord {
   readonly shards: readonly ShardCompaction[];
   /** Former replicas, objects of removed shards, and former standbys that do not answer. */
   readonly unwiped: readonly UnwipedObject[];
+  /** An import that `shards` does not reflect yet contains no data that was removed before this time. */
+  readonly importsSinceMs?: number | undefined;
 }
 
 export interface ShardCompaction {
@@ -79,11 +86,11 @@ export interface ShardCompaction {
   readonly asked?: { readonly atMs: number; readonly bytes: number } | undefined;
   /** When the group was last woken for a copy that lacked the compaction point. */
   readonly wokenMs?: number | undefined;
-  /** A hash of the slots that the shard owns. Absent if no slot has ever moved. */
-  readonly slotsHash?: number | undefined;
+  /** When the shard last reported its `importRevision`, and the topology's epoch then. Absent if it never has. */
+  readonly reported?: { readonly atMs: number; readonly epoch: number; readonly importRevision: number } | undefined;
   /**
-   * Set at `atMs`, when the shard's slots had changed. They may have brought dead rows that were removed at `sinceMs`
-   * or later. The next collection takes over that time.
+   * Set at `atMs`, when the shard had reported a new import. That may have brought dead rows that were removed at
+   * `sinceMs` or later. The next collection takes over that time.
    */
   readonly inherited?: { readonly atMs: number; readonly sinceMs: number } | undefined;
 }

@@ -61,3 +61,37 @@ test.for([
     expect((storedMarkers(cluster).parts ?? []).filter((name) => voters.includes(name))).toEqual([]);
   }),
 );
+
+async function moveLargeValue({ operator, time }: Cluster): Promise<void> {
+  await operator.change({ kind: "move_slots", to: (owner) => 1 - owner, key: "large" });
+  await time.pass(120_000);
+}
+
+/** Deletes a large value in a cluster that has moved a slot before, and has no other removed data. */
+async function deleteOnlyLargeValue(cluster: Cluster): Promise<void> {
+  await cluster.halo.setStream("large", new Blob([Buffer.alloc(1_100_000, marker("parts"))]));
+  await moveLargeValue(cluster);
+  await passDays(cluster, 22, undefined, 12 * HOUR_MS);
+  await cluster.halo.delete("large");
+}
+
+test("parts keep their deadline in a shard that their slot enters and leaves between two health checks", () =>
+  withCluster(SETTINGS, async (cluster) => {
+    await deleteOnlyLargeValue(cluster);
+    await passDays(cluster, 6.9);
+    await moveLargeValue(cluster);
+    await moveLargeValue(cluster);
+    expect(markerNames(cluster)).toEqual(["parts"]);
+    await passDays(cluster, 7);
+    expect(markerNames(cluster)).toEqual([]);
+  }));
+
+test("parts keep their deadline if they are deleted and moved while the cron trigger has stopped", () =>
+  withCluster(SETTINGS, async (cluster) => {
+    await deleteOnlyLargeValue(cluster);
+    await cluster.time.pass(9 * DAY_MS);
+    await moveLargeValue(cluster);
+    expect(markerNames(cluster)).toEqual(["parts"]);
+    await passDays(cluster, 4.9);
+    expect(markerNames(cluster)).toEqual([]);
+  }));

@@ -15,10 +15,10 @@ import {
 } from "../../durable/wire/compaction-protocol.ts";
 import type { HealthView } from "../../durable/wire/health-protocol.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
-import { hash32 } from "../../routing/hash.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
 import { isReadReplica } from "../../routing/topology/read-replicas.ts";
 import { parseReplicaName, replicaName } from "../../routing/topology/replica-name.ts";
+import { isResizing } from "../../routing/topology/resize.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
 import type { ShardStatuses } from "./examination.ts";
 import type { FormerStandby } from "./former-standbys.ts";
@@ -29,9 +29,10 @@ type Examined = Pick<ShardStatuses, "shard" | "answers">;
 interface Times {
   /** Since when a shard that has never been collected may hold removed data. */
   readonly unknownMs: number;
-  /** Since when a slot that has moved may hold removed data: the oldest time of any shard, or Infinity. */
-  readonly movedMs: number;
+  /** As in `CompactionRecord`, before this examination. */
+  readonly importsSinceMs: number;
   readonly nowMs: number;
+  readonly epoch: number;
 }
 
 /** Returns the record after an examination. A shard that is not in `statuses` keeps its entry. */
@@ -47,21 +48,33 @@ export function updatedRecord(
   // empty, or belongs to a release without periodic compaction. After a recovery, the shard is due at once.
   const unknownMs = health.healthCheck?.atMs ?? health.started?.atMs ?? nowMs - ERASURE_DEADLINE_MS / 2;
   // The same holds for the rows that a move has copied, if the record is lost.
-  const knownMs = shards.flatMap(({ garbageSinceMs }) => garbageSinceMs ?? []);
-  const movedMs = health.healthCheck === undefined ? unknownMs : Math.min(...knownMs);
+  const { importsSinceMs = unknownMs } = health.healthCheck?.compaction ?? {};
+  const times = { unknownMs, importsSinceMs, nowMs, epoch: topology.epoch };
+  const updated = topology.shards.flatMap(({ shard }) => {
+    const examined = statuses.find((one) => one.shard.shard === shard);
+    return (examined && updatedShard(examined, entryOf(shard), times)) ?? entryOf(shard) ?? [];
+  });
   const waiting = retiredObjects(topology).map(({ shard, name }) => {
     const known = unwiped.find((object) => object.name === name);
     return known ?? { shard, name, sinceMs: oldestMs(entryOf(shard), nowMs) };
   });
   return {
-    shards: topology.shards.flatMap(({ shard }) => {
-      const examined = statuses.find((one) => one.shard.shard === shard);
-      return (
-        (examined && updatedShard(examined, entryOf(shard), { unknownMs, movedMs, nowMs })) ?? entryOf(shard) ?? []
-      );
-    }),
+    shards: updated,
     unwiped: [...waiting, ...unwiped.filter(({ name }) => isStandbyName(name))],
+    importsSinceMs: nextImportsSinceMs(topology, updated) ?? importsSinceMs,
   };
+}
+
+/**
+ * Returns the time of the oldest removed data that a later move can copy. A shard may have removed data just after its
+ * last report. Returns undefined unless all shards have reported since the last resize, because one of them could
+ * otherwise hold an import with older data.
+ */
+function nextImportsSinceMs(topology: Topology, shards: readonly ShardCompaction[]): number | undefined {
+  const times = shards.flatMap(({ garbageSinceMs, reported }) =>
+    reported?.epoch === topology.epoch ? Math.min(reported.atMs, garbageSinceMs ?? reported.atMs) : [],
+  );
+  return isResizing(topology) || times.length < topology.shards.length ? undefined : Math.min(...times);
 }
 
 /** Keeps those former standbys in the record that have not answered their last call. `former` lists all of them. */
@@ -131,19 +144,19 @@ function updatedShard(
 }
 
 function garbageOf(
-  { compaction, ownedSlots }: CompactingStatus,
+  { compaction }: CompactingStatus,
   before: ShardCompaction | undefined,
-  { unknownMs, movedMs, nowMs }: Times,
-): Pick<ShardCompaction, "garbageSinceMs" | "inherited" | "slotsHash"> {
-  const { collectedMs = Number.NEGATIVE_INFINITY, garbageSinceMs: reported } = compaction;
-  const slotsHash = ownedSlots === undefined ? undefined : hash32(ownedSlots);
+  { unknownMs, importsSinceMs, nowMs, epoch }: Times,
+): Pick<ShardCompaction, "garbageSinceMs" | "inherited" | "reported"> {
+  const { collectedMs = Number.NEGATIVE_INFINITY, garbageSinceMs: sinceMs, importRevision } = compaction;
+  const reported = importRevision === undefined ? before?.reported : { atMs: nowMs, epoch, importRevision };
   // A move copies dead rows too, and the target cannot tell how old they are. Otherwise each move would restart the deadline.
-  const hasArrivals = slotsHash !== before?.slotsHash && movedMs < nowMs;
+  const hasImported = (reported?.importRevision ?? 0) !== (before?.reported?.importRevision ?? 0);
   const kept = before?.inherited !== undefined && collectedMs < before.inherited.atMs ? before.inherited : undefined;
-  const inherited = hasArrivals ? { atMs: nowMs, sinceMs: movedMs } : kept;
-  const own = reported === "unknown" ? Math.min(unknownMs, before?.garbageSinceMs ?? nowMs) : reported;
+  const inherited = hasImported ? { atMs: nowMs, sinceMs: importsSinceMs } : kept;
+  const own = sinceMs === "unknown" ? Math.min(unknownMs, before?.garbageSinceMs ?? nowMs) : sinceMs;
   const garbageSinceMs = inherited === undefined ? own : Math.min(inherited.sinceMs, own ?? nowMs);
-  return { garbageSinceMs, inherited, slotsHash };
+  return { garbageSinceMs, inherited, reported };
 }
 
 /** The objects that the topology lists to be wiped: former replicas, and those of removed shards. */

@@ -77,6 +77,7 @@ export class PeriodicCompaction {
       collectedMs: collection?.begunMs ?? collectedMs,
       isCollectionOpen: collection !== undefined || undefined,
       point,
+      importRevision: latest?.importRevision,
       compactedIndex: isDone ? core.status.appliedIndex : compactedIndex,
       rewriteRows: compactionRows,
       isWorking: this.#isWorking || undefined,

@@ -171,6 +171,13 @@ export class SlotTable {
     return since;
   }
 
+  /** Revision at which the latest import began, even if it was abandoned or its slot has left again. 0: none has. */
+  get importRevision(): number {
+    let revision = 0;
+    for (const { base } of this.#records.values()) revision = Math.max(revision, base);
+    return revision;
+  }
+
   set(record: SlotRecord): void {
     const { slot, state, since, move, base, rows } = record;
     invariant(this.isBootstrapped, "the log lists the shard's slots before one of them moves");

@@ -1,6 +1,6 @@
 // The schedule of periodic compaction on the free plan, with copies that only count their rows.
 
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { FREE_STORAGE_BYTES_MAX } from "../../../common/keys/budget.ts";
 import { reserveCompactionRows } from "../../../durable/directory/compaction-budget.ts";
 import { DEFAULT_TREE_LIMITS } from "../../../durable/persistence/lsm/tree.ts";
@@ -170,4 +170,47 @@ test("a former standby is in the record from its first failed call until it answ
     ).unwiped;
   expect([after("failed"), after("skipped")]).toEqual(Array(2).fill([{ ...standby, sinceMs: 5 }]));
   expect([after("answered"), after()]).toEqual([[], []]);
+});
+
+describe("a shard that has imported a slot", () => {
+  /** Runs one examination for each list of reports, a day apart. A shard without a report does not answer. */
+  function garbageTimesAfter(...runs: [epoch: number, ...reports: (Partial<CompactionStatus> | undefined)[]][]) {
+    let healthCheck = { atMs: 9 * DAY_MS } as HealthCheckRecord;
+    for (const [epoch, ...reports] of runs) {
+      const statuses = new TopologyView(topology).shards.map((shard) => {
+        const report = reports[shard.shard];
+        const status = { lastIndex: 9, compaction: { lastTerm: 1, compactedIndex: 0, importRevision: 0, ...report } };
+        const answering = report === undefined ? [] : shard.replicas;
+        return { shard, answers: new Map(answering.map(({ name }) => [name, status as ReplicaStatus])) };
+      });
+      const atMs = healthCheck.atMs + DAY_MS;
+      const compaction = updatedRecord({ ...topology, epoch }, statuses, { healthCheck }, atMs);
+      healthCheck = { ...healthCheck, atMs, compaction };
+    }
+    return healthCheck.compaction?.shards.map(({ garbageSinceMs }) => garbageSinceMs);
+  }
+  const removed = { garbageSinceMs: 5 * DAY_MS };
+  const imported = { garbageSinceMs: 11 * DAY_MS, importRevision: 7 };
+
+  test("takes over the time of the source, although that is collected before the target answers", () => {
+    const times = garbageTimesAfter([0, removed, {}], [2, removed], [2, {}], [2, {}, imported]);
+    expect(times).toEqual([undefined, 5 * DAY_MS]);
+  });
+
+  test("takes it over later if it cannot read its unapplied entries at first", () => {
+    const unread = { garbageSinceMs: "unknown", importRevision: undefined } as const;
+    expect(garbageTimesAfter([0, removed, {}], [2, {}, unread], [2, {}, imported])).toEqual([undefined, 5 * DAY_MS]);
+  });
+
+  test("counts from the source's last report if that had no removed data", () => {
+    expect(garbageTimesAfter([0, {}, {}], [0, undefined, {}], [2, {}, imported])).toEqual([undefined, 10 * DAY_MS]);
+  });
+
+  test("takes over no time of data that was collected before the resize", () => {
+    expect(garbageTimesAfter([0, removed, {}], [0, {}, {}], [2, {}, imported])).toEqual([undefined, 11 * DAY_MS]);
+  });
+
+  test("leaves the other shards alone", () => {
+    expect(garbageTimesAfter([0, {}, removed], [2, {}, imported])).toEqual([undefined, 5 * DAY_MS]);
+  });
 });

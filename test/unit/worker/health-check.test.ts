@@ -2,6 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
+import { ERASURE_DEADLINE_MS } from "../../../durable/wire/compaction-protocol.ts";
 import type { Decision } from "../../../durable/wire/decision-log.ts";
 import type { HealthCheckRecord } from "../../../durable/wire/health-protocol.ts";
 import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
@@ -183,7 +184,7 @@ describe("a health check", () => {
     const cluster = new Cluster();
     expect(await cluster.healthCheck()).toEqual({
       atMs: cluster.nowMs,
-      compaction: { shards: [], unwiped: [] },
+      compaction: { shards: [], unwiped: [], importsSinceMs: cluster.nowMs - ERASURE_DEADLINE_MS / 2 },
       epoch: 0,
       nextShard: 0,
       unreachable: [],
