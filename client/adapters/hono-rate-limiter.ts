@@ -2,7 +2,8 @@
 
 import type { Halo, HaloError, LimitFallbackOptions, RateLimit } from "../index.ts";
 import { addressKey } from "../methods/address.ts";
-import { ALGORITHM, known, LIMIT_FALLBACK } from "../options/known.ts";
+import { known } from "../options/known.ts";
+import { ALGORITHM, LIMIT_FALLBACK } from "../options/method-options.ts";
 import { STRING } from "../options/option-types.ts";
 import { clientPerRequest, type HitCounter, hitCounter, NEAR, type NearOption } from "./hit-counter.ts";
 import { hashedKey } from "./keys.ts";

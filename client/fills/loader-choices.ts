@@ -1,7 +1,8 @@
 // Records what one run of a loader decides through `setOptions` and `skip`.
 
 import type { StoreOptions } from "../options/fill-options.ts";
-import { copied, known, STORE } from "../options/known.ts";
+import { copied, known } from "../options/known.ts";
+import { STORE } from "../options/method-options.ts";
 import { HaloError } from "../wire/errors.ts";
 import { type Lifetime, withDefaults } from "../wire/headers.ts";
 

@@ -1,8 +1,8 @@
 // The options, results and requests of the client's methods for a single key.
 
-import { TIME_MS_MAX } from "../../common/keys/limits.ts";
-import { GET, known } from "../options/known.ts";
-import { CHECKED_BY_CALLER, OBJECT } from "../options/option-types.ts";
+import { known } from "../options/known.ts";
+import { GET_STREAM } from "../options/method-options.ts";
+import { CHECKED_BY_CALLER } from "../options/option-types.ts";
 import {
   type BytesReply,
   type Call,
@@ -16,7 +16,7 @@ import { type Counted, countedOf, type IncrementOptions, type Stored, storedOf }
 import { nowMs } from "../requests/retry.ts";
 import { bytes, type Codec, encodeWith } from "../wire/codec.ts";
 import { decoded, type Entry, type EntryInfo, entryOf, infoOf } from "../wire/entry.ts";
-import { invalid, invalidOption, shown } from "../wire/errors.ts";
+import { invalid, shown } from "../wire/errors.ts";
 import { type SetOptions, withDefaultTtl, writeHeaders } from "../wire/headers.ts";
 import { lengthIn, rangeIn } from "../wire/held-body.ts";
 import { jsonBody } from "../wire/json.ts";
@@ -67,7 +67,6 @@ export type CompareAndSetResult =
   | { readonly stored: false; readonly version: number | undefined };
 
 const RANGE = { start: CHECKED_BY_CALLER, end: CHECKED_BY_CALLER };
-const GET_STREAM = { range: { ...OBJECT, slug: "malformed-range" }, ...GET };
 
 export async function readEntry<T>(
   core: Core,
@@ -81,8 +80,7 @@ export async function readEntry<T>(
 }
 
 export async function readInfo(core: Core, key: string, options: GetOptions = {}): Promise<EntryInfo | undefined> {
-  const own = known(options, GET);
-  const reply = await core.send(readCall("HEAD", key, own), own);
+  const reply = await core.send(readCall("HEAD", key, options), options);
   const info = infoOf(reply);
   return reply.status === 404 ? undefined : info;
 }
@@ -151,8 +149,6 @@ export async function addToCounter(
 }
 
 export function readCall(method: "GET" | "HEAD", key: string, { maxStaleMs }: GetOptions): Call {
-  if (typeof maxStaleMs === "number" && !(maxStaleMs >= 0 && maxStaleMs <= TIME_MS_MAX))
-    throw invalidOption("malformed-ttl", "maxStaleMs", maxStaleMs, `"any", or milliseconds from 0 to ${TIME_MS_MAX}`);
   // Rounds down, so that the value is never staler than the caller accepts.
   const stale = maxStaleMs === "any" ? "max-stale" : `max-stale=${Math.floor((maxStaleMs ?? 0) / 1_000)}`;
   const headers = { "Cache-Control": maxStaleMs === undefined ? undefined : stale };

@@ -1,13 +1,15 @@
 // The types of options, as checks at run time. The compiler cannot check a value from JSON, from D1 or from JavaScript,
-// and such a value must not lift a limit or a condition.
+// and such a value must not lift a limit or a condition. No type here spreads another, so a bundler drops the unused ones.
 
-/** The check of one option. It never sees `undefined`, which always stands for the default. */
+/** The check of one option. `accepts` never sees `undefined`, which always stands for the default. */
 export interface OptionType<T> {
   /** Completes the error's "expected …". */
   readonly expected: string;
   /** The error code. Default: `malformed-option`. */
   readonly slug?: string;
   readonly accepts: (value: unknown) => boolean;
+  /** Runs before `accepts`, even if the option is undefined. It sees all options, and throws to refuse them. */
+  readonly precheck?: (options: object) => void;
   /** Exists only for the compiler, which refuses this check for an option that is declared with another type. */
   readonly declared?: (value: T) => void;
 }
@@ -27,14 +29,17 @@ export const BOOLEAN: OptionType<boolean> = {
 
 export const STRING: OptionType<string> = { expected: "a string", accepts: (value) => typeof value === "string" };
 
-export const NUMBER: OptionType<number> = {
-  expected: "a number",
-  accepts: (value) => typeof value === "number" && !Number.isNaN(value),
+const isNumber = (value: unknown) => typeof value === "number" && !Number.isNaN(value);
+
+export const NUMBER: OptionType<number> = { expected: "a number", accepts: isNumber };
+
+export const MILLISECONDS: OptionType<number> = { expected: "a number of milliseconds", accepts: isNumber };
+
+export const TTL: OptionType<number> = {
+  expected: "a number of milliseconds",
+  slug: "malformed-ttl",
+  accepts: isNumber,
 };
-
-export const MILLISECONDS: OptionType<number> = { ...NUMBER, expected: "a number of milliseconds" };
-
-export const TTL: OptionType<number> = { ...MILLISECONDS, slug: "malformed-ttl" };
 
 export const INSTANT: OptionType<Date | number> = {
   expected: "a Date or milliseconds since the Unix epoch",
@@ -44,7 +49,7 @@ export const INSTANT: OptionType<Date | number> = {
 
 /** A string, or a `URL`, which stands for its text. */
 export const STRING_OR_URL: OptionType<string> = {
-  ...STRING,
+  expected: "a string",
   accepts: (value) => STRING.accepts(value) || STRING.accepts(Object(value).href),
 };
 
@@ -75,7 +80,7 @@ export const STRINGS: OptionType<readonly string[]> = {
 export const CHECKED_BY_CALLER: OptionType<unknown> = { expected: "", accepts: () => true };
 
 /** An option that is not Halo's own, such as one of `RequestInit`. Halo does not even read it. */
-export const FOREIGN: OptionType<unknown> = { ...CHECKED_BY_CALLER };
+export const FOREIGN: OptionType<unknown> = { expected: "", accepts: () => true };
 
 /** Returns the type of an option that is one of these strings. */
 export function oneOf<const Choice extends string>(...choices: Choice[]): OptionType<Choice> {

@@ -5,8 +5,8 @@ import { build } from "esbuild";
 import { expect, test } from "vitest";
 import { projectRoot } from "../../../tools/local/project.ts";
 
-/** Minified, with the mapping of keys, the checks of options and the error classes. The client has about four times as many. */
-const BYTES_MAX = 16_000;
+/** Minified, with the mapping of keys and the error classes. The client has about five times as many. */
+const BYTES_MAX = 12_000;
 
 test.each(["keyv", "unstorage", "bentocache", "cachified"])(
   "%s brings no second client into a bundle",

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { cache } from "../../../client/adapters/hono.ts";
 import { httpCache } from "../../../client/adapters/http.ts";
 import { Halo, HaloInvalidRequestError } from "../../../client/index.ts";
-import { DEFAULTS, FILL, GET, INCREMENT, SET, STORE, WRITE } from "../../../client/options/known.ts";
+import { DEFAULTS, FILL, GET, INCREMENT, SET, STORE, WRITE } from "../../../client/options/method-options.ts";
 import { POLICY_NAMES } from "../../../client/responses/options.ts";
 import { TIME_MS_MAX } from "../../../common/keys/limits.ts";
 import { createTestHalo, type TestHalo } from "../../../testing/index.ts";

@@ -15,6 +15,7 @@ import unstorageDriver from "../../../client/adapters/unstorage.ts";
 import { Halo, HaloInvalidRequestError, type Json, op, text } from "../../../client/index.ts";
 import { haloKV, migrateKV } from "../../../client/kv/index.ts";
 import { known } from "../../../client/options/known.ts";
+import { SET_OPERATION } from "../../../client/options/method-options.ts";
 import { NUMBER, STRING } from "../../../client/options/option-types.ts";
 import { signUrl } from "../../../client/signing.ts";
 import type { HaloRequest } from "../../../client/wire/transport.ts";
@@ -152,6 +153,10 @@ test.for<[string, object, Use]>([
 ])("%s that the method does not take is refused, even if it is inherited", async ([what, inherited, use]) => {
   await expectRefusal(use, Object.create(inherited), what);
 });
+
+test.for(Object.keys(SET_OPERATION))("a method without the option %s refuses it, even if it is inherited", (name) =>
+  expectRefusal((halo, options) => halo.get("k", options), Object.create({ [name]: 1 }), name),
+);
 
 test.for<[string, Use]>([
   ["increment", (halo, options) => haloKV(halo).increment("k", 1, options)],
