@@ -94,6 +94,29 @@ test("an election is an event, and an outage only once a second read has confirm
   expect(reads, "a lasting outage costs no further reads").toBe(readsThen);
 });
 
+test("the free plan's interval still applies after a second read, whose view lacks it", async () => {
+  const electing = clusterView({ shards: [shardView({ replicas: [replicaView({ role: "candidate" })] })] });
+  let streams = 0;
+  await page.route("**/admin/v1/events*", async (route) => {
+    // Later streams stay silent, as they do between two views of that plan.
+    if (streams++ > 0) return;
+    await route.fulfill({
+      body: `event: cluster\ndata: ${JSON.stringify({ ...electing, planIntervalMs: 30_000 })}\n\n`,
+    });
+  });
+  await page.route("**/admin/v1/cluster", (route) => route.fulfill({ json: clusterView() }));
+  await page.clock.install();
+  // Loads the page again, so that its timers use that clock.
+  await page.reload();
+  await signIn(page, cluster.token);
+  await page.getByText("Healthy", { exact: true }).waitFor();
+  const staleView = page.locator("main.is-stale");
+  await page.clock.runFor(10_000);
+  expect(await staleView.count()).toBe(0);
+  await page.clock.runFor(30_000);
+  await staleView.waitFor();
+});
+
 test("the figures of a silent shard are unknown, even if the second read fails", async () => {
   const replicas = [replicaView({ shard: 1, error: "timed out", role: null, keys: null, bytes: null })];
   await stream(clusterView({ shards: [shardView(), shardView({ shard: 1, keys: 0, bytes: 0, replicas })] }));

@@ -5,7 +5,8 @@ import { describe, expect, test } from "vitest";
 import { PART_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { NEAR_IN_FLIGHT_MAX } from "../../../durable/shard/commit/commit-pace.ts";
 import { BATCH_BYTES_MAX, QUEUE_BYTES_MAX, QUEUE_MUTATIONS_MAX } from "../../../durable/shard/host/queue-limits.ts";
-import type { WriteReply } from "../../../durable/wire/protocol.ts";
+import type { PutMutation } from "../../../durable/store/command.ts";
+import type { WriteReply, WriteRequest } from "../../../durable/wire/protocol.ts";
 import { IS_FULL_EFFORT } from "../../support/effort.ts";
 import { settle } from "../../support/manual-clock.ts";
 import { batches, type Host, ShardGroup, T, textIn } from "./shard-group.ts";
@@ -73,6 +74,20 @@ describe("group commit", () => {
     expect(carrying).toHaveLength(4);
     expect(leader.replica.status().counters).toMatchObject({ batches: 2, mutations: 100 });
     expect(group.hosts.map(({ replica }) => replica.status().counters.writes)).toEqual([100, 0, 0]);
+  });
+
+  test("a touch counts as a client's write, unless a read has sent it to renew a sliding lifetime", async () => {
+    const group = new ShardGroup();
+    const leader = await group.lead(0);
+    const put = leader.putRequest("k", "v", { slidingMs: 60_000 });
+    const { slot, key } = put.mutation as PutMutation;
+    const writesAfter = async (mutation: WriteRequest["mutation"]) => {
+      expect(await group.clock.until(leader.replica.write({ ...put, mutation }))).toMatchObject({ status: "ok" });
+      return leader.replica.status().counters.writes;
+    };
+    expect(await writesAfter(put.mutation)).toBe(1);
+    expect(await writesAfter({ kind: "touch", slot, key, isAccess: true })).toBe(1);
+    expect(await writesAfter({ kind: "touch", slot, key, ttlMs: 1_000 })).toBe(2);
   });
 
   test("each write of a batch gets its own outcome, in order of arrival", async () => {
