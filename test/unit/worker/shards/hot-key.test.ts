@@ -2,7 +2,7 @@
 // of which concurrent reads make only a few. So most of these tests use the direct client, below the shared reads.
 
 import { expect, it } from "vitest";
-import { HOT_BACKLOG_MAX } from "../../../../worker/shards/call/shard-call.ts";
+import { HOT_BACKLOG_MAX } from "../../../../worker/shards/call/call-rules.ts";
 import {
   createDirectClient,
   createShardClient,

@@ -4,7 +4,7 @@
 import { expect, it, vi } from "vitest";
 import { systemKey } from "../../../../common/keys/keyspace.ts";
 import { FINISHING_URGENCY, type ShardHeader } from "../../../../durable/wire/protocol.ts";
-import { BACKLOG_MAX } from "../../../../worker/shards/call/shard-call.ts";
+import { BACKLOG_MAX } from "../../../../worker/shards/call/call-rules.ts";
 import { createShardClient, SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/client/shard-client.ts";
 import { BYPASSING_MAX } from "../../../../worker/shards/group/shard-group.ts";
 import { OVERDUE_MS, STALLED_SIZE } from "../../../../worker/shards/limit/window.ts";
