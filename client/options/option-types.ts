@@ -50,7 +50,8 @@ export const INSTANT: OptionType<Date | number> = {
 /** A string, or a `URL`, which stands for its text. */
 export const STRING_OR_URL: OptionType<string> = {
   expected: "a string",
-  accepts: (value) => STRING.accepts(value) || STRING.accepts(Object(value).href),
+  accepts: (value) =>
+    STRING.accepts(value) || (STRING.accepts(Object(value).href) && `${value}` === Object(value).href),
 };
 
 export const FUNCTION: OptionType<(...given: never) => unknown> = {

@@ -148,6 +148,7 @@ describe.for(ENTRY_POINTS)("%s", ([, valid, use]) => {
 
 test.for<[string, object, Use]>([
   ["a condition", { ifAbsent: true }, (halo, options) => halo.setMany([["k", 1]], options)],
+  ["an idempotency key", { idempotencyKey: "once" }, (halo, options) => halo.setMany([["k", 1]], options)],
   ["a namespace", { namespace: "acme" }, (halo, options) => halo.set("k", 1, options)],
   ["a misnamed lifetime", { ttl: 60 }, (halo, options) => halo.set("k", 1, options)],
 ])("%s that the method does not take is refused, even if it is inherited", async ([what, inherited, use]) => {
@@ -170,11 +171,37 @@ test("a URL stands for its text in a range of keys", async () => {
   const halo = createTestHalo();
   await halo.setMany(Object.entries({ "https://a.test/1": 1, "https://b.test/1": 2 }));
   expect(await halo.count({ prefix: new URL("https://a.test/") as Json })).toBe(1);
+  const second = new URL("https://b.test/") as Json;
+  expect([await halo.count({ start: second }), await halo.count({ end: second })]).toEqual([1, 1]);
+  await expectRefusal((client, options) => client.count(options), { prefix: { href: "https://a.test/" } }, "href");
 });
 
-test.for([{ signingKey: undefined }, { origin: "a.test" }])("signUrl names what is wrong with %o", async (wrong) => {
-  await expect(signUrl({ ...TO_SIGN, ...wrong } as Json)).rejects.toThrow(`${Object.keys(wrong)} is`);
+test("a URL stands for its text as an idempotency key, and as the key of a signed URL", async () => {
+  const [halo, url] = [createTestHalo(), new URL("https://a.test/1")];
+  for (const idempotencyKey of [url as Json, url.href]) await halo.increment("n", 1, { idempotencyKey });
+  expect(await halo.get("n")).toBe(1);
+  expect(await signUrl({ ...TO_SIGN, key: url } as Json)).toBe(await signUrl({ ...TO_SIGN, key: url.href } as Json));
 });
+
+test("a class may have helpers whose names resemble its options", async () => {
+  class Policy {
+    readonly ttlMs = 60_000;
+    get ttlSeconds() {
+      return this.ttlMs / 1_000;
+    }
+    sliding() {}
+  }
+  const halo = createTestHalo();
+  await halo.set("k", 1, new Policy());
+  expect((await halo.head("k"))?.lifetimeMs).toBe(60_000);
+});
+
+test.for([{ signingKey: undefined }, { origin: "a.test" }, { origin: "localhost:8787" }])(
+  "signUrl names what is wrong with %o",
+  async (wrong) => {
+    await expect(signUrl({ ...TO_SIGN, ...wrong } as Json)).rejects.toThrow(`${Object.keys(wrong)} is`);
+  },
+);
 
 class Fields {
   readonly ifAbsent = true;
