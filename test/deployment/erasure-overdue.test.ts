@@ -169,6 +169,21 @@ test("a silent standby is named, and the voters are not", () =>
     await expectToCatchUp(cluster);
   }));
 
+test("a former replica is overdue in time if it was replaced before a health check had seen the removal", () =>
+  withCluster({ ...THREE, HALO_STANDBY: "off" }, async (cluster) => {
+    const { halo, operator, time } = cluster;
+    await halo.set("k", 1);
+    await passDays(cluster, 22);
+    await halo.delete("k");
+    await time.pass(9 * DAY_MS);
+    operator.object("halo:halo:s0:r1:g1").stop();
+    await operator.change({ kind: "replace_replica", shard: 0, replica: 1, region: "weur" });
+    await passDays(cluster, 4);
+    expect(await erasure(cluster)).toMatchObject(PASSES);
+    await passDays(cluster, 2);
+    expect(await erasure(cluster)).toMatchObject(warning(/r1/));
+  }));
+
 test("a former replica that cannot be wiped is named", () =>
   withCluster({ ...THREE, HALO_STANDBY: "off" }, async (cluster) => {
     const { operator } = cluster;

@@ -56,7 +56,10 @@ export function updatedRecord(
   });
   const waiting = retiredObjects(topology).map(({ shard, name }) => {
     const known = unwiped.find((object) => object.name === name);
-    return known ?? { shard, name, sinceMs: oldestMs(entryOf(shard), nowMs) };
+    // A shard that was removed cannot report its last imports.
+    const current = updated.find((entry) => entry.shard === shard);
+    const latestMs = current === undefined ? importsSinceMs : oldestMs(current, nowMs);
+    return known ?? { shard, name, sinceMs: Math.min(oldestMs(entryOf(shard), nowMs), latestMs) };
   });
   return {
     shards: updated,
@@ -152,7 +155,9 @@ function garbageOf(
   const reported = importRevision === undefined ? before?.reported : { atMs: nowMs, epoch, importRevision };
   // A move copies dead rows too, and the target cannot tell how old they are. Otherwise each move would restart the deadline.
   const hasImported = (reported?.importRevision ?? 0) !== (before?.reported?.importRevision ?? 0);
-  const kept = before?.inherited !== undefined && collectedMs < before.inherited.atMs ? before.inherited : undefined;
+  // Keeps the time until a later collection has ended, because a new leader may still discard the entry that begins one.
+  const isTakenOver = compaction.isCollectionOpen !== true && collectedMs >= (before?.inherited?.atMs ?? 0);
+  const kept = isTakenOver ? undefined : before?.inherited;
   const inherited = hasImported ? { atMs: nowMs, sinceMs: importsSinceMs } : kept;
   const own = sinceMs === "unknown" ? Math.min(unknownMs, before?.garbageSinceMs ?? nowMs) : sinceMs;
   const garbageSinceMs = inherited === undefined ? own : Math.min(inherited.sinceMs, own ?? nowMs);
@@ -166,9 +171,9 @@ function retiredObjects({ cluster, retired = [], shards }: Topology) {
   );
 }
 
-/** The time of the oldest removed data that any copy of the shard may hold, or `nowMs` if there is none. */
+/** The time of the oldest removed data that any copy of the shard may hold, including any removal after its last report. */
 function oldestMs(entry: ShardCompaction | undefined, nowMs: number): number {
-  return Math.min(entry?.garbageSinceMs ?? nowMs, pendingSinceMs(entry, nowMs));
+  return Math.min(entry?.garbageSinceMs ?? nowMs, entry?.reported?.atMs ?? nowMs, pendingSinceMs(entry, nowMs));
 }
 
 function pendingSinceMs(entry: ShardCompaction | undefined, nowMs: number): number {

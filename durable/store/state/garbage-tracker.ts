@@ -94,9 +94,11 @@ export class GarbageTracker {
   end(index: number, remains: Remains, clockMs: number): void {
     if (this.#state?.collection === undefined) return;
     const { collection, deletedMs, collectedMs = 0, ...rest } = this.#state;
+    // Only `noteMove` dates garbage this far back. The scan may then have missed the rows that have arrived.
+    const hasMoved = rest.garbageSinceMs !== undefined && rest.garbageSinceMs <= collection.sinceMs;
     this.#state = {
       ...rest,
-      collectedMs: collection.begunMs,
+      collectedMs: hasMoved ? undefined : collection.begunMs,
       ...(deletedMs !== undefined && { point: { index, atMs: clockMs, sinceMs: collection.sinceMs } }),
     };
     this.#noteGarbage(remains.sinceMs);

@@ -86,6 +86,14 @@ describe("a collection", () => {
     expect(shard.store.compaction?.garbageSinceMs).toBe(200);
   });
 
+  test("during which a slot moves does not limit the age of the next one's leftovers", () => {
+    const shard = collected();
+    shard.apply(300, begin(200), { kind: "move", step: "cancel", slot: SLOT, move: 1 }, end(9));
+    // The health check has dated the rows that have arrived from the time 150.
+    shard.apply(400, begin(150), end(12, { hasLeftovers: true }));
+    expect(shard.store.compaction?.garbageSinceMs).toBe(150);
+  });
+
   test("in which an older upload becomes a value still notes a newer one that breaks off", () => {
     const shard = collected();
     const [older, newer] = ["0".repeat(32), "1".repeat(32)] as const;

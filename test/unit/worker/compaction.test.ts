@@ -202,6 +202,14 @@ describe("a shard that has imported a slot", () => {
     expect(garbageTimesAfter([0, removed, {}], [2, {}, unread], [2, {}, imported])).toEqual([undefined, 5 * DAY_MS]);
   });
 
+  test.for([
+    ["keeps that time if a new leader discards the beginning of a collection", imported, 5 * DAY_MS],
+    ["drops that time once a later collection has ended", { importRevision: 7, collectedMs: 12 * DAY_MS }, undefined],
+  ] as const)("%s", ([, last, sinceMs]) => {
+    const begun = { ...imported, collectedMs: 12 * DAY_MS, isCollectionOpen: true } as const;
+    expect(garbageTimesAfter([0, removed, {}], [2, {}, imported], [2, {}, begun], [2, {}, last])?.[1]).toBe(sinceMs);
+  });
+
   test("counts from the source's last report if that had no removed data", () => {
     expect(garbageTimesAfter([0, {}, {}], [0, undefined, {}], [2, {}, imported])).toEqual([undefined, 10 * DAY_MS]);
   });
