@@ -138,8 +138,8 @@ async function isReplaceable(ports: ReplacementPorts, checked: Examination, lost
   if (fault !== undefined) return true;
   // An unreachable replica is replaced only if a healthy one reports that it does not reach it either. Otherwise the
   // health check itself may be cut off.
-  const probe = shard.replicas.find(({ name }) => answers.has(name) && !faults.has(name));
-  return probe !== undefined && (await ports.reaches(probe, memberId(lost))) === false;
+  const pinger = shard.replicas.find(({ name }) => answers.has(name) && !faults.has(name));
+  return pinger !== undefined && (await ports.reaches(pinger, memberId(lost))) === false;
 }
 
 /**

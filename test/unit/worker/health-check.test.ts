@@ -97,9 +97,9 @@ class Cluster implements HealthCheckPorts {
     return { ...status, epoch: this.document.epoch, ...this.reports(name) } as unknown as ReplicaStatus;
   };
 
-  reaches: HealthCheckPorts["reaches"] = async (probe, member) => {
+  reaches: HealthCheckPorts["reaches"] = async (pinger, member) => {
     const shard = new TopologyView(this.document).shards.find(({ replicas }) =>
-      replicas.some(({ name }) => name === probe.name),
+      replicas.some(({ name }) => name === pinger.name),
     );
     const name = shard?.replicas.find((replica) => memberId(replica) === member)?.name ?? "";
     return !this.down.has(name);
@@ -392,7 +392,7 @@ describe("replacement", () => {
     const cluster = new Cluster(1);
     const [mute, , hidden = ""] = cluster.names(0);
     const { reaches } = cluster;
-    cluster.reaches = async (probe, member) => probe.name !== mute && reaches(probe, member);
+    cluster.reaches = async (pinger, member) => pinger.name !== mute && reaches(pinger, member);
     cluster.hidden.add(hidden);
     await cluster.healthCheck(AFTER_MS);
     const { faulty, cannotCommit } = await cluster.healthCheck(AFTER_MS, AFTER_MS);

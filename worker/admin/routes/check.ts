@@ -90,6 +90,6 @@ function portsOf({ port, reaches, timers }: EdgeDeps, { shard }: ShardView): Exa
   return {
     status: (replica, options) =>
       call(port.status({ ...replica, shard }, { v: PROTOCOL_VERSION, to: replica.name, ...options })),
-    reaches: async (probe, member) => reaches === undefined || call(reaches(probe, member)),
+    reaches: async (pinger, member) => reaches === undefined || call(reaches(pinger, member)),
   };
 }
