@@ -42,3 +42,21 @@ test.runIf(IS_FULL_EFFORT)("a shard that 200 isolates overload splits", () =>
     expect(await failedShareAfter(15, 200, cluster)).toBe(0);
   }),
 );
+
+test("three voters serve bounded batches at two thirds of their capacity, with hardly any hedges", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off" }, async ({ deployment, halo, time }) => {
+    limitCapacity(deployment, SCALE);
+    await halo.set("first", 1);
+    let [sent, calls] = [0, 0];
+    deployment.onCall = ({ from }) => {
+      if (from === "edge") calls++;
+    };
+    const options = { retry: { attemptsMax: 1 }, consistency: { boundedMs: 5_000 } };
+    const send = () => {
+      const isolate = Math.floor((Math.random() * 800) / SCALE);
+      return deployment.client(options, "weur", isolate).getMany([`a${++sent}`, `b${sent}`]);
+    };
+    const perSecond = (second: number) => ((2 * OBJECT_CALLS_PER_SECOND) / SCALE) * Math.min(1, (second + 1) / 6);
+    expect(failedShare(await runTraffic(time, 16, perSecond, send))).toBe(0);
+    expect(calls / sent).toBeLessThan(1.3);
+  }));

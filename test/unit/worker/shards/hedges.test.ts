@@ -6,6 +6,7 @@ import type { ReadReply } from "../../../../durable/wire/protocol.ts";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
 import { createShardClient, SHARD_CLIENT_DEFAULTS as times } from "../../../../worker/shards/client/shard-client.ts";
 import { HEDGE_PLACE_MS, HIBERNATE_AFTER_MS } from "../../../../worker/shards/group/shard-group.ts";
+import { MEMORY_MS } from "../../../../worker/shards/limit/window.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import { CLUSTER, connectionLost, createWorld, from, readOk, stored } from "../fake-world.ts";
 
@@ -208,4 +209,43 @@ it.each([
   read(10);
   await clock.pass(HEDGE_PLACE_MS / 2);
   expect(pinged).toEqual(expected);
+});
+
+describe("a replica that hangs", () => {
+  const BATCH = [
+    { kind: "get", key: "a", slot: 0 },
+    { kind: "get", key: "b", slot: 0 },
+  ] as const;
+  const WEAK = { level: "eventual", balance: "nearest" } as const;
+
+  /** Returns the time from a request's first call to its hedge, which leaves `idleMs` after a reply with `mark`. */
+  async function hedgeDelayMs(request: "batch" | "read", mark: { busyHeldMs?: number }, idleMs = 0) {
+    const { client, clock, port } = setUp();
+    port.onRead = ({ replica }) => ({ ...served(replica), ...mark });
+    await clock.until(client.read({ key: "first", slot: 0, ...WEAK }));
+    await clock.pass(idleMs);
+    const sentMs: number[] = [];
+    port.onRead = port.onBatch = () => {
+      sentMs.push(clock.nowMs);
+      return "silence" as const;
+    };
+    void (request === "batch" ? client.batch(BATCH, WEAK) : client.read({ key: "k", slot: 0, ...WEAK }));
+    await clock.pass(times.deadlineMs);
+    return (sentMs[1] ?? Number.POSITIVE_INFINITY) - (sentMs[0] ?? 0);
+  }
+
+  it("causes an early hedge of a batch, unless it has lately been busy", async () => {
+    expect(await hedgeDelayMs("batch", {})).toBe(times.hedgeAfterMs);
+    expect(await hedgeDelayMs("batch", { busyHeldMs: 0 }, MEMORY_MS)).toBe(await hedgeDelayMs("batch", {}, MEMORY_MS));
+  });
+
+  it("causes a hedge of a batch only once it counts as silent, if it has lately been busy", async () => {
+    const delayMs = await hedgeDelayMs("batch", { busyHeldMs: 0 });
+    expect(delayMs).toBeGreaterThanOrEqual(times.silenceMsMin);
+    expect(delayMs).toBeLessThan(times.attemptMs);
+  });
+
+  it("causes an early hedge of a read of one key, even if it has lately been busy", async () => {
+    expect(await hedgeDelayMs("read", { busyHeldMs: 0 })).toBeLessThanOrEqual(times.hedgeAfterMs);
+  });
 });
