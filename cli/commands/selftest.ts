@@ -16,9 +16,10 @@ export function addSelftest(program: Command, start: Start): void {
     .option("--quick", "skip the measurements after idle time")
     .option("--probe", "also measure what Halo assumes about the platform")
     .addOption(
-      new Option("--saturate", "as --probe, and find the call rate of one object; paid plan only, up to $0.05").implies(
-        { probe: true },
-      ),
+      new Option(
+        "--saturate",
+        "as --probe, and find an object's call rate and queue; paid plan only, up to $0.05",
+      ).implies({ probe: true }),
     )
     .action(start(run));
 }

@@ -29,6 +29,7 @@ export const PROBE_TITLES = {
   objectDataCentre: "an object's data centre",
   workerDataCentre: "the Worker's data centre",
   saturation: "calls a second to one object",
+  queue: "queue of one object",
 } as const;
 
 export interface Finding extends Partial<Bound> {
@@ -44,6 +45,12 @@ export interface Finding extends Partial<Bound> {
 const DOCUMENTED_INVOCATIONS = 32;
 /** What Workers KV allows a request. */
 const KV_OPERATIONS_MAX = 1_000;
+/** The two queues of the simulated benchmarks, in milliseconds. */
+const QUEUES_MS = { short: 300, long: 5_000 };
+/** From this length on, a queue is more like the long one. It is about their geometric mean. */
+const LONG_QUEUE_MS_MIN = 1_200;
+/** Like a measured delay, the queue may exceed the assumed one by 30%. */
+const QUEUE_MS_MAX = 1.3 * QUEUES_MS.long;
 const THROUGH_PROXY = "Wrangler's proxy may have used a part of the limit";
 const CLOCK_NOT_HELD_BACK =
   "This is expected on a local cluster, because only Cloudflare holds the clock back. Halo works with either clock.";
@@ -193,4 +200,24 @@ function consequenceOfCapacity(callsPerSecond: number): string {
     `An object can reach the autopilot's thresholds of ${grow} and ${saturated}. ` +
     "The probe's calls do no work, so a shard serves fewer."
   );
+}
+
+/** `bound` is in milliseconds. A lower bound can show that the queue is too long, but never that it is short enough. */
+export function queueFinding(bound: Bound): Finding {
+  const isLimit = bound.stoppedBy === undefined;
+  const verdict = bound.value > QUEUE_MS_MAX ? "differs" : isLimit ? "holds" : "inconclusive";
+  const nearest = bound.value < LONG_QUEUE_MS_MIN ? QUEUES_MS.short : QUEUES_MS.long;
+  const consequences = {
+    holds: `The benchmarks with a queue of ${figure(nearest)} ms apply.`,
+    differs: "An overload may last longer, and fail more requests, than in any benchmark.",
+    inconclusive: undefined,
+  };
+  return {
+    name: "queue",
+    verdict,
+    assumed: `${figure(QUEUES_MS.long)} ms or less`,
+    measured: `${isLimit ? "about " : ""}${textOf(bound)} ms`,
+    ...bound,
+    consequence: consequences[verdict],
+  };
 }

@@ -36,7 +36,7 @@ const COMBINED_FACTOR_MIN = 1.4;
 
 /**
  * The limits of this phase. They cover the start of the objects, all steps, and two control steps with a repetition
- * each.
+ * each. The measurement of the queue (queue.ts) gets what is left of them.
  */
 export const SATURATION_LIMITS: Limits = { requests: 320, ms: 60_000 };
 const CALLS_MAX = SATURATION_LIMITS.requests * PROBE_LOAD_CALLS_MAX;
@@ -57,12 +57,17 @@ export async function checkLoadIsAllowed(admin: Admin, signal: AbortSignal): Pro
   await admin.post("/admin/v1/probe", experiment, experimentReplySchema, { signal });
 }
 
+/** Returns the ID of the scratch object that the run with this `id` saturates. */
+export function loadedObjectOf(id: string): string {
+  return `${id}-loaded`;
+}
+
 /** Runs the phase, and returns calls per second. `id`: new for each run. Rejects if no call was served. */
 export async function findSaturation(connection: Connection, id: string, signal?: AbortSignal): Promise<Bound> {
   // A retry would add load after its step has ended.
   const admin = connection.admin({ retry: { attemptsMax: 1 } });
   const post = (experiment: Experiment) => admin.post("/admin/v1/probe", experiment, experimentReplySchema);
-  const target = `${id}-loaded`;
+  const target = loadedObjectOf(id);
   const controls = CONTROL_OBJECTS.map((name) => `${id}-${name}`);
   let best = 0;
 

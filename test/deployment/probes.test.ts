@@ -6,11 +6,13 @@ import {
   bindingCallsFinding,
   limitFindings,
   objectDataCentreFinding,
+  queueFinding,
   saturationFinding,
   workerDataCentreFinding,
 } from "../../cli/selftest/assumptions.ts";
 import { Connection } from "../../cli/selftest/connection.ts";
 import { LIMIT_PROBE_CALLS_MAX, PlatformMeter } from "../../cli/selftest/platform.ts";
+import { BURST_INTERVAL_MS, findQueue } from "../../cli/selftest/queue.ts";
 import { findSaturation, SATURATION_LIMITS } from "../../cli/selftest/saturation.ts";
 import type { Fetch } from "../../client/wire/transport.ts";
 import type { ProbeRequest } from "../../durable/wire/probe.ts";
@@ -277,7 +279,100 @@ describe("saturation", () => {
   );
 });
 
-test.runIf(IS_FULL_EFFORT)("--saturate states its costs, and prints the rate beside its assumption", () =>
+describe("the queue", () => {
+  const CAPACITY = 200;
+
+  async function measure(cluster: Cluster, connection = connect(cluster)) {
+    await cluster.operator.send("POST", "/admin/v1/probe", JSON.stringify({ kind: "start", objects: ["loaded"] }));
+    return queueFinding(await findQueue(connection, "loaded", CAPACITY));
+  }
+
+  test.each([
+    [300, "a queue of 300 ms"],
+    [5_000, "a queue of 5,000 ms"],
+  ])("of %i ms is measured at a scratch object, and its calls end", (queueMs, consequence) =>
+    withCluster(PAID, async (cluster) => {
+      const { deployment, time } = cluster;
+      deployment.createQueue = () => new CallQueue(1, CAPACITY, queueMs);
+      const called: string[] = [];
+      deployment.onCall = ({ to }) => void called.push(to);
+      const finding = await measure(cluster);
+      expect(finding).toMatchObject({ verdict: "holds", consequence: expect.stringContaining(consequence) });
+      expect(finding.measured).toMatch(/^about [\d,]+ ms$/);
+      expect(finding.value).toBeGreaterThanOrEqual(queueMs - 2 * BURST_INTERVAL_MS);
+      expect(finding.value).toBeLessThanOrEqual(queueMs);
+      expect(new Set(called)).toEqual(new Set(["halo:halo:probe:loaded"]));
+      // The load stops once the reply with the first refusal has arrived.
+      expect(called.length).toBeLessThan((2 * CAPACITY * (2 * queueMs + 200)) / 1_000);
+      const calls = called.length;
+      await time.pass(60_000);
+      expect(called).toHaveLength(calls);
+    }),
+  );
+
+  test("without a limit gives the longest wait as a lower bound", () =>
+    withCluster(PAID, async (cluster) => {
+      cluster.deployment.createQueue = () => new CallQueue(1, CAPACITY, Number.POSITIVE_INFINITY);
+      expect(await measure(cluster)).toMatchObject({ measured: "at least 7,950 ms", verdict: "differs" });
+    }));
+
+  test("is inconclusive on a platform that queues nothing", () =>
+    withCluster(PAID, async (cluster) => {
+      expect(await measure(cluster)).toMatchObject({
+        measured: "at least 0 ms",
+        verdict: "inconclusive",
+        stoppedBy: "the platform refused no call",
+      });
+    }));
+
+  test("is not confused with calls that wait in their Worker", () =>
+    withCluster(PAID, async (cluster) => {
+      // All calls of a burst arrive here at the same time. Each six of them wait for the six before.
+      let burst = { atMs: 0, calls: 0 };
+      cluster.deployment.onCall = () => {
+        if (burst.atMs !== cluster.time.nowMs) burst = { atMs: cluster.time.nowMs, calls: 0 };
+        return cluster.time.pass(500 * Math.floor(burst.calls++ / 6));
+      };
+      expect(await measure(cluster)).toMatchObject({ measured: "at least 0 ms" });
+    }));
+
+  test("is not confused with the account's limit on load, which ends the load", () =>
+    withCluster(PAID, async (cluster) => {
+      let calls = 0;
+      const refusal = Object.assign(new Error(PLATFORM_ERRORS.accountLoad), { overloaded: true });
+      cluster.deployment.onCall = () => ++calls > 50 && Promise.reject(refusal);
+      expect(await measure(cluster)).toMatchObject({
+        verdict: "inconclusive",
+        stoppedBy: "a call to the object failed",
+      });
+      expect(calls).toBeLessThan(100);
+    }));
+
+  test("gives a lower bound if the requests of the phase run out", () =>
+    withCluster(PAID, async (cluster) => {
+      const { deployment } = cluster;
+      deployment.createQueue = () => new CallQueue(1, CAPACITY);
+      const fetch: Fetch = (url, init) => deployment.fetch(url, init);
+      const connection = new Connection({ url: ORIGIN, token: TOKEN, fetch }, { requests: 21, ms: 60_000 });
+      expect(await measure(cluster, connection)).toMatchObject({
+        measured: "at least 1,000 ms",
+        verdict: "inconclusive",
+      });
+    }));
+
+  test.each([
+    [{}, { object: "a", calls: 1 }, "forbidden"],
+    [PAID, { object: "a", calls: PROBE_LOAD_CALLS_MAX + 1 }, "malformed-body"],
+    [PAID, { object: "halo:halo:s0:r0:g1", calls: 1 }, "malformed-body"],
+  ])("with %o, a burst of %o is refused", (variables, burst, problem) =>
+    withCluster(variables, async ({ operator }) => {
+      const body = JSON.stringify({ kind: "burst", ...burst });
+      await expect(operator.send("POST", "/admin/v1/probe", body)).rejects.toThrow(problem);
+    }),
+  );
+});
+
+test.runIf(IS_FULL_EFFORT)("--saturate states its costs, and prints its results beside their assumptions", () =>
   withCluster({ ...PAID, HALO_SHARDS: "1" }, async (cluster) => {
     cluster.deployment.createQueue = () => new CallQueue(1, 625);
     const { status, stdout, stderr } = await runCli(cluster, ["selftest", "--quick", "--saturate", "--yes"]);
@@ -285,5 +380,6 @@ test.runIf(IS_FULL_EFFORT)("--saturate states its costs, and prints the rate bes
     expect(stderr.match(/--(probe|saturate) .*\$0\.0\d/g)).toHaveLength(2);
     expect(stdout).toMatch(/^calls a second to one object +800 or more +about 625 +differs$/m);
     expect(stdout).toContain("- calls a second to one object: The autopilot grows at 400");
+    expect(stdout).toMatch(/^queue of one object +5,000 ms or less +about 4,9\d\d ms +holds$/m);
   }),
 );

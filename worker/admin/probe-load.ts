@@ -1,9 +1,10 @@
-// The experiments of POST /admin/v1/probe that count calls instead of timing them. Each ends by itself, at a limit on
-// calls and one on time.
+// The experiments of POST /admin/v1/probe that make many calls. Each ends by itself, at a limit on calls and one on time.
 
 import type { ProbeReply } from "../../durable/wire/probe.ts";
+import { classifyTransportError, isAccountLoad } from "../shards/transport-errors.ts";
 import {
   type BindingCalls,
+  type BurstResult,
   type LoadResult,
   PROBE_BINDING_MS,
   PROBE_LOAD_CALLS_MAX,
@@ -52,4 +53,18 @@ export async function generateLoad(
     Promise.all(Array.from({ length: PROBE_LOAD_LOOPS / objects.length }, () => loop(call)));
   const servedAt = (await Promise.all(objects.map(loopsOf))).map((loops) => loops.flat());
   return { servedAt, hasFailed };
+}
+
+/** Opens `calls` calls together, and times the first. */
+export async function sendBurst(call: () => Promise<unknown>, calls: number, now: () => number): Promise<BurstResult> {
+  const sentMs = now();
+  const results = await Promise.allSettled(Array.from({ length: calls }, () => call().then(() => now() - sentMs)));
+  const errors = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
+  // The account's limit on load says nothing about this object's queue.
+  const isOverload = (error: unknown) => classifyTransportError(error).kind === "overloaded" && !isAccountLoad(error);
+  return {
+    tookMs: results[0]?.status === "fulfilled" ? results[0].value : undefined,
+    isOverloaded: errors.some(isOverload),
+    hasFailed: !errors.every(isOverload),
+  };
 }

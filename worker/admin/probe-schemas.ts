@@ -19,7 +19,7 @@ export const PROBE_BINDING_CALLS_MAX = 1_000;
 export const PROBE_BINDING_MS = 10_000;
 /** The number of calls that `load` keeps open. More open calls might wait for each other. */
 export const PROBE_LOAD_LOOPS = 6;
-/** The most calls that `load` makes. */
+/** The most calls that `load` or `burst` makes. */
 export const PROBE_LOAD_CALLS_MAX = 900;
 /** The longest time for which `load` begins calls. */
 export const PROBE_LOAD_MS_MAX = 2_000;
@@ -77,6 +77,9 @@ export const experimentSchema = named("Experiment", () =>
       .check(
         z.describe("Keeps six calls open, and makes at most 900. It is refused unless `HALO_PLAN` is set to `paid`."),
       ),
+    z
+      .strictObject({ kind: z.literal("burst"), object: scratch, calls: count(1, PROBE_LOAD_CALLS_MAX) })
+      .check(z.describe("Opens this many calls together. It is refused unless `HALO_PLAN` is set to `paid`.")),
   ]),
 );
 export type Experiment = z.infer<typeof experimentSchema>;
@@ -117,12 +120,24 @@ const loadResultSchema = z.lazy(() =>
 );
 export type LoadResult = z.infer<typeof loadResultSchema>;
 
+const burstResultSchema = z.lazy(() =>
+  z.object({
+    tookMs: z.optional(z.number()).check(z.describe("The duration of the first call. Absent if it got no reply.")),
+    isOverloaded: z
+      .boolean()
+      .check(z.describe("Whether the platform refused a call because the object is overloaded.")),
+    hasFailed: z.boolean().check(z.describe("Whether a call failed for another reason.")),
+  }),
+);
+export type BurstResult = z.infer<typeof burstResultSchema>;
+
 export const experimentReplySchema = named("ExperimentReply", () =>
   z.object({
     calls: z.array(timedCallSchema).check(z.describe("The timed calls. Empty if the platform refused their depth.")),
     worker: z.optional(workerPlaceSchema).check(z.describe("Present for `locate`.")),
     bindingCalls: z.optional(bindingCallsSchema).check(z.describe("Present for `binding_calls`.")),
     load: z.optional(loadResultSchema).check(z.describe("Present for `load`.")),
+    burst: z.optional(burstResultSchema).check(z.describe("Present for `burst`.")),
   }),
 );
 export type ExperimentReply = z.infer<typeof experimentReplySchema>;
