@@ -131,3 +131,24 @@ test.each([
     expect(text).not.toContain("s3cret");
   }),
 );
+
+test.each([
+  "Durable Object storage operation exceeded timeout which caused object to be reset.",
+  "Durable Object's isolate exceeded its memory limit and was reset.",
+  "Durable Object exceeded its CPU time limit and was reset.",
+])("a reset by the platform is quoted: %s", (message) =>
+  withCluster(THREE, async (cluster) => {
+    await cluster.halo.set("key", 1);
+    failCalls(cluster, isSecond, Object.assign(new Error(message), { durableObjectReset: true }));
+    expect((await doctor(cluster)).text).toContain(message);
+  }),
+);
+
+test("only a replica whose own code throws may have lost its storage", () =>
+  withCluster(THREE, async (cluster) => {
+    await cluster.halo.set("key", 1);
+    failCalls(cluster, isSecond, new Error(ERRORS.connectionLost));
+    expect((await doctor(cluster)).advice).not.toContain("lost-storage.md");
+    failCalls(cluster, isSecond, Object.assign(new Error("no such table"), { remote: true }));
+    expect((await doctor(cluster)).advice).toContain("lost-storage.md");
+  }));

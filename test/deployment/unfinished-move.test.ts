@@ -91,6 +91,35 @@ test("a repeated move fails if the last successor stays silent", () =>
     expect([status, stderr]).toEqual([EXIT.failed, expect.stringContaining("has not answered for a minute")]);
   }));
 
+test("a repeated move waits for more than a minute while the last successor answers", () =>
+  afterFailedMove(3, async (cluster) => {
+    const { deployment, time } = cluster;
+    const endMs = time.nowMs + 90_000;
+    // Only its peers cannot reach the successor, so it answers and does not vote.
+    deployment.onCall = ({ from, to }) => {
+      if (/:s0:r\d:/.test(from) && deployment.objects.get(to)?.region === "eeur" && time.nowMs < endMs)
+        throw new Error("Network connection lost.");
+    };
+    const interrupt = new AbortController();
+    time.after(80_000, () => interrupt.abort());
+    const moving = runCli(cluster, ["home", "move", "eeur", "--yes"], undefined, interrupt.signal);
+    expect((await time.until(moving)).status).toBe(EXIT.interrupted);
+  }));
+
+test("a region that keeps only one of its replicas keeps one that answers", () =>
+  withShard(3, async (cluster) => {
+    await cluster.operator.shards();
+    await cluster.operator.transferLeadership(0, 1);
+    cluster.operator.object(FIRST).stop();
+    const { stdout } = await run(cluster, "home", "move", "weur", "--spread", "--dry-run");
+    expect(stdout).toMatch(/^shard 0, replica 0: weur → /);
+  }));
+
+test("the other object that `doctor` advises is in the former region", () =>
+  afterFailedMove(1, async (cluster) => {
+    expect(await doctor(cluster)).toContain("replica replace <shard> <replica> --region <former region>");
+  }));
+
 test("a move first replaces a replica that does not answer", () =>
   withShard(3, async (cluster) => {
     await cluster.operator.shards();

@@ -40,3 +40,17 @@ test("a run that resumes without a wait keeps its longer one", async () => {
   await world.run(REPAIR);
   expect(await world.onlyHalo.get("a")).toBe("2");
 });
+
+test("the job `repair` resumes with a longer wait, and applies it to each missed write", async () => {
+  const world = await createWorld({ a: "1" });
+  await world.run(BACKFILL);
+  world.faults.unavailable({ key: "a", times: 1 });
+  await world.readsKV.put("a", "2");
+  await world.idle();
+  await world.runUntil("repair", { name: "repair" });
+  pass(10);
+  expect(await world.step({ name: "repair", waitMs: 600_000 })).toMatchObject({
+    pass: "repair-kv",
+    counts: { repaired: 0, skipped: 1 },
+  });
+});
