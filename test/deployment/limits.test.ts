@@ -211,7 +211,7 @@ describe("when a database is full", () => {
     for (let count = 0; count < 200; count++) {
       const error = await failureOf(halo.set(`key ${count}`, VALUE));
       if (error === undefined) continue;
-      expect(error).toMatchObject(FULL);
+      expect(error).toMatchObject({ ...FULL, message: expect.stringContaining("Durable Object is full") });
       return count;
     }
     throw new Error("no write was refused");

@@ -63,3 +63,12 @@ test("a full object refuses writes with its reason, and goes on reading and dele
   Object.assign(leader.storage, { storedBytes: 0 });
   expect(await clock.until(leader.put("other", "value"))).toMatchObject({ status: "ok" });
 });
+
+test("a follower's full volume is named to the caller, because another shard would add no space", async () => {
+  const { clock, hosts, leader } = await sleeping();
+  for (const host of hosts) host.isDiskFull = host !== leader;
+  // The followers report it in their replies to this write.
+  await clock.until(leader.put("key", "value"));
+  const refusal = { status: "full", reason: expect.stringContaining("volume is nearly full") };
+  expect(await clock.until(leader.put("other", "value"))).toMatchObject(refusal);
+});
