@@ -1,24 +1,38 @@
 import { existsSync, type StatsFs, statSync } from "node:fs";
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, rm, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { hasFreePages, LOW_DISK_FILE, MIB } from "../../../tools/container/disk-space.ts";
 import { watchDisk } from "../../../tools/container/disk-watch.ts";
 
-/** Creates the files that workerd keeps for `count` objects of a class. */
-async function createObjects(directory: string, className: string, count: number): Promise<void> {
+/** The lengths of a database's file and of its WAL. Without `wal`, the database is closed. */
+interface Lengths {
+  readonly file: number;
+  readonly wal?: number;
+}
+
+const WITH_DATA: Lengths = { file: 16 * MIB, wal: 4 * MIB };
+
+/** Creates the files that workerd keeps for `count` objects of a class. They are sparse, so they need no space. */
+async function createObjects(directory: string, className: string, count: number, lengths = WITH_DATA): Promise<void> {
   const folder = path.join(directory, `halo-${className}`);
   await mkdir(folder, { recursive: true });
   const ids = Array.from({ length: count }, (_, index) => String(index).padStart(64, "a"));
-  const files = ids.flatMap((id) => [`${id}.sqlite`, `${id}.sqlite-wal`, `${id}.sqlite-shm`]);
-  for (const file of ["metadata.sqlite", ...files]) await writeFile(path.join(folder, file), "");
+  const { file, wal } = lengths;
+  const ends = wal === undefined ? { sqlite: file } : { sqlite: file, "sqlite-wal": wal, "sqlite-shm": 32_768 };
+  for (const id of ["metadata", ...ids]) {
+    for (const [end, length] of Object.entries(ends)) {
+      await writeFile(path.join(folder, `${id}.${end}`), "");
+      await truncate(path.join(folder, `${id}.${end}`), length);
+    }
+  }
 }
 
 /** Watches a volume with these replicas. A test changes its free space in `volume.bavail`, in MiB. */
-async function watched(volumeMiB: number, freeMiB: number, replicas: number) {
+async function watched(volumeMiB: number, freeMiB: number, replicas: number, lengths = WITH_DATA) {
   const directory = await mkdtemp(path.join(tmpdir(), "halo-test-"));
-  await createObjects(directory, "HaloReplica", replicas);
+  await createObjects(directory, "HaloReplica", replicas, lengths);
   await createObjects(directory, "HaloDirectory", 1);
   const volume = { bsize: MIB, blocks: volumeMiB, bavail: freeMiB };
   const stop = await watchDisk(directory, async () => volume as StatsFs);
@@ -46,6 +60,25 @@ test("the reserve grows when a shard is added", async () => {
   const { directory, isMarked } = await watched(512, 200, 3);
   expect(isMarked()).toBe(false);
   await createObjects(directory, "HaloReplica", 6);
+  await expect.poll(isMarked, { timeout: 30_000 }).toBe(true);
+});
+
+// The lengths are those that workerd leaves.
+test.each([
+  ["a read replica that was only asked for its status", { file: 4_096, wal: 0 }],
+  ["such a read replica after a restart", { file: 4_096 }],
+  ["a wiped replica", { file: 4_096, wal: 16_512 }],
+  ["a wiped replica after a restart", { file: 16_384 }],
+])("the reserve does not grow for %s", async (_, lengths) => {
+  expect((await watched(512, 200, 11, lengths)).isMarked()).toBe(false);
+});
+
+test.each([
+  ["its WAL", { file: 4_096, wal: MIB }],
+  ["a closed file", { file: MIB + 4_096 }],
+])("a new replica counts as soon as it has 1 MiB in %s", async (_, lengths) => {
+  const { directory, isMarked } = await watched(512, 200, 6, { file: 4_096, wal: 70_072 });
+  await createObjects(directory, "HaloReplica", 6, lengths);
   await expect.poll(isMarked, { timeout: 30_000 }).toBe(true);
 });
 
