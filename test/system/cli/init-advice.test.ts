@@ -1,5 +1,7 @@
 // What `init` prints is true for the project at hand, and the commands that it recommends work there.
 
+import { readFile, writeFile } from "node:fs/promises";
+import path from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { readWithWrangler } from "../../../cli/project/wrangler.ts";
 import { haloWorkerOf } from "../../../cli/wrangler/halo-project.ts";
@@ -192,6 +194,35 @@ test("init --beside does not advise moving a setting that would select another c
   const project = await createProject({ vars: { HALO_CLUSTER: "old", HALO_HOME: "enam" } });
   const { stdout } = await project.init("--beside", "--home", "weur");
   for (const name of ["HALO_CLUSTER", "HALO_HOME"]) expect(stdout).toMatch(new RegExp(`${name} in .*Remove it`));
+});
+
+test("init --beside says how to keep Halo's data in the application's jurisdiction", async () => {
+  const project = await createProject({ vars: { HALO_JURISDICTION: "eu" } });
+  // The second run finds Halo's Worker, which still has no jurisdiction.
+  for (const { stdout } of [await project.init("--beside"), await project.init("--beside")]) {
+    expect(stdout).toMatch(/HALO_JURISDICTION in .*`init --beside --jurisdiction <name>` before .*empty cluster/);
+    expect(stdout).not.toContain("Remove it");
+  }
+  expect((await project.init("--beside", "--jurisdiction", "eu")).stdout).not.toContain("Warning: HALO_");
+});
+
+test("init --beside names the option for a cluster's name, and none for an incarnation or an empty value", async () => {
+  const vars = { HALO_CLUSTER: "old", HALO_INCARNATION: "2:eeur", HALO_JURISDICTION: "" };
+  const { stdout } = await (await createProject({ vars })).init("--beside");
+  expect(stdout).toMatch(/HALO_CLUSTER in .*`init --beside --cluster <name>` before .*empty cluster/);
+  expect(stdout).toMatch(/HALO_INCARNATION in .*Remove it, because only `recover` sets it/);
+  expect(stdout).toMatch(/HALO_JURISDICTION in .*Remove it/);
+});
+
+test("init --beside advises merging namespaces that differ between the two Workers", async () => {
+  const project = await createProject({ vars: { HALO_NAMESPACES: { sessions: { evict: false } } } });
+  await project.init("--beside");
+  const file = path.join(project.directory, "halo/wrangler.jsonc");
+  const own = '"vars": { "HALO_NAMESPACES": { "pages": { "ttlMs": 60000 } },';
+  await writeFile(file, (await readFile(file, "utf8")).replace('"vars": {', own));
+  const { stdout } = await project.init("--beside");
+  expect(stdout).toMatch(/HALO_NAMESPACES in .*Merge it into the value in \S*halo.wrangler\.jsonc/);
+  expect(stdout).not.toContain("Remove it");
 });
 
 test("token new does not advise a secret for a Worker that binds to another's Halo", async () => {
