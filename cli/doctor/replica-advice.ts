@@ -21,6 +21,8 @@ const FAILED_CALLS =
   "failed calls can be temporary: check cloudflarestatus.com, retry, and see docs/operate/runbooks/shard-down.md";
 const OWN_ERROR = "if a replica stays `failed`, read the log, and see docs/operate/runbooks/lost-storage.md";
 const CATCHING_UP = "wait while it copies its shard; if this lasts, see docs/operate/runbooks/replica-lags.md";
+/** A container keeps all replicas on one volume, so another shard or a successor would only need more of it. */
+export const ENLARGE_VOLUME = "enlarge the volume: see docs/operate/container.md#memory-and-disk";
 
 /** The faults that an examination infers from failed calls. A replica reports the others, or its data shows them. */
 const INFERRED: ReadonlySet<ReplicaView["fault"]> = new Set(["write_failed", "outbound", "inbound"] as const);
@@ -41,6 +43,7 @@ export function adviceForReplicas(
 }
 
 function adviceByEvidence(replicas: readonly ReplicaView[], recorded: readonly RecordedFault[]): string {
+  if (replicas.some(lacksVolume)) return ENLARGE_VOLUME;
   const failed = replicas.find((replica) => hasFailed(replica, recorded));
   if (failed === undefined) {
     if (replicas.every(({ health }) => health === "alive")) return CATCHING_UP;
@@ -49,6 +52,10 @@ function adviceByEvidence(replicas: readonly ReplicaView[], recorded: readonly R
   // The command names the replica, because the finding may also list others against which there is no evidence.
   const command = `npx halo-cache replica replace ${failed.shard} ${failed.replica}`;
   return `the health check replaces a replica that fails for 15 minutes; to do so now, run \`${command}\``;
+}
+
+function lacksVolume({ fault, volumeLow }: ReplicaView): boolean {
+  return fault === "full" && volumeLow === true;
 }
 
 /** Whether the replica reports a fault of its own, or fails now as it did in the last health check. */
@@ -72,9 +79,10 @@ function storageAdvice(shards: readonly ShardView[]): string | undefined {
     return `if this persists, run \`npx halo-cache repair ${damaged.shard}\`: see docs/operate/runbooks/repair.md`;
   const isFull = ({ replicas }: ShardView) =>
     replicas.filter(({ fault }) => fault === "full").length > replicas.length / 2;
-  return shards.some(isFull)
-    ? "free storage in the account or on the disk, then delete values or add a shard"
-    : undefined;
+  if (!shards.some(isFull)) return undefined;
+  return replicasOf(shards).some(lacksVolume)
+    ? ENLARGE_VOLUME
+    : "free storage in the account or on the disk, then delete values or add a shard";
 }
 
 /**

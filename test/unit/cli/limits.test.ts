@@ -93,3 +93,34 @@ test("without a limit, a dead shard and a silent Directory get no advice about l
   expect(advice["last health check"]).toContain("may be restarting");
   expect(Object.values(advice).join()).not.toMatch(/quota|limit/);
 });
+
+describe("full replicas", () => {
+  const FULL: Change = { health: "faulty", fault: "full" };
+  const LOW: Change = { volumeLow: true };
+  const shardsWith = (volume: Change) => {
+    const full = { ...FULL, ...volume };
+    return [shardWith(0, [full, volume, volume]), shardWith(0, [full, full, full], BLOCKED)];
+  };
+
+  test("on a nearly full volume get only the advice to enlarge it", () => {
+    for (const shard of shardsWith(LOW)) {
+      const { capacity, replication, replicas, commits = capacity } = adviceOf(viewOf(shard));
+      expect(capacity).toMatch(/^enlarge the volume/);
+      expect([commits, replication, replicas]).toEqual([capacity, capacity, capacity]);
+    }
+  });
+
+  test("elsewhere get a replacement or another shard", () => {
+    expect(shardsWith({}).map((shard) => adviceOf(viewOf(shard)).replicas)).toEqual([
+      expect.stringContaining("replica replace 0 0"),
+      expect.stringContaining("add a shard"),
+    ]);
+  });
+
+  test("do not hide the damage or the failed calls that stop a shard", () => {
+    const commitsWith = (other: Change) =>
+      adviceOf(viewOf(shardWith(0, [{ ...FULL, ...LOW }, other, other], BLOCKED))).commits;
+    expect(commitsWith({ ...DAMAGED, ...LOW })).toContain("repair 0");
+    expect(commitsWith(DEAD)).toContain("shard-down");
+  });
+});
