@@ -13,6 +13,8 @@ const INTERVAL_MS = 500;
 /** How long a successor may answer without voting before the command wakes its group. */
 const WAKE_AFTER_MS = 3_000;
 const SILENT_MS_MAX = 60_000;
+/** How long the command waits for a successor's vote before it names `doctor`. A large shard may take longer to copy. */
+const HINT_AFTER_MS = 60_000;
 
 /**
  * Pure. Returns how many slots have to move and how many replicas are to be added before the change of `epoch` is
@@ -56,6 +58,16 @@ function groupWaker(session: Session): (successor: ReplicaView | undefined) => P
   };
 }
 
+/** Returns a function that is called with each view of a successor that does not vote, and names `doctor` once. */
+function doctorHint(progress: Progress): (successor: ReplicaView | undefined) => void {
+  let dueMs = Date.now() + HINT_AFTER_MS;
+  return (successor) => {
+    if (successor === undefined || Date.now() <= dueMs) return;
+    dueMs = Number.POSITIVE_INFINITY;
+    progress.note(`${printable(successor.name)} does not vote yet: if this lasts, run \`npx halo-cache doctor\``);
+  };
+}
+
 export interface Wait {
   /** The epoch that the change has published. */
   readonly epoch: number;
@@ -83,6 +95,7 @@ export async function waitUntilSettled(session: Session, wait: Wait): Promise<Cl
   let told: string | undefined;
   const wakeFor = groupWaker(session);
   let answeredMs = Date.now();
+  const hintFor = doctorHint(progress);
   try {
     for await (const event of events) {
       if (event.kind !== "view") {
@@ -100,6 +113,7 @@ export async function waitUntilSettled(session: Session, wait: Wait): Promise<Cl
       const successor = successorIn(event.view, only);
       if (successor?.error === null) answeredMs = Date.now();
       if (ifSilent !== undefined && Date.now() - answeredMs > SILENT_MS_MAX) break;
+      hintFor(successor);
       await wakeFor(successor);
     }
   } catch (error) {

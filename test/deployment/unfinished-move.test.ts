@@ -64,6 +64,7 @@ test.for([1, 3])("with %i replicas, a repeated move replaces nothing until the l
     const { status, stderr } = await move(cluster, "eeur");
     expect([status, (await cluster.operator.published()).epoch]).toEqual([EXIT.interrupted, 1]);
     expect(stderr).toMatch(/waiting until \S+:g2 answers and votes/);
+    expect(stderr).not.toContain("doctor");
     cluster.time.after(5_000, () => cutOff(cluster, undefined));
     expect(await move(cluster, "eeur")).toMatchObject({ status: EXIT.ok, stderr: expect.stringContaining("now set") });
     expect((await cluster.operator.published()).epoch).toBe(replicas);
@@ -85,11 +86,13 @@ test("a repeated move does not replace a voter because one call to it has failed
     expect((await operator.published()).epoch).toBe(1);
   }));
 
-test("a repeated move fails if the last successor stays silent", () =>
-  afterFailedMove(3, async (cluster) => {
+test.for([1, 3])("with %i replicas, a repeated move fails if the last successor stays silent", (replicas) =>
+  afterFailedMove(replicas, async (cluster) => {
     const { status, stderr } = await cluster.time.until(runCli(cluster, ["home", "move", "eeur", "--yes"]));
     expect([status, stderr]).toEqual([EXIT.failed, expect.stringContaining("has not answered for a minute")]);
-  }));
+    expect(stderr.match(/halo-cache doctor|replica-down/g)).toEqual(["halo-cache doctor"]);
+  }),
+);
 
 test("a repeated move waits for more than a minute while the last successor answers", () =>
   afterFailedMove(3, async (cluster) => {
@@ -103,7 +106,9 @@ test("a repeated move waits for more than a minute while the last successor answ
     const interrupt = new AbortController();
     time.after(80_000, () => interrupt.abort());
     const moving = runCli(cluster, ["home", "move", "eeur", "--yes"], undefined, interrupt.signal);
-    expect((await time.until(moving)).status).toBe(EXIT.interrupted);
+    const { status, stderr } = await time.until(moving);
+    expect(status).toBe(EXIT.interrupted);
+    expect(stderr.match(/:g2 does not vote yet.*halo-cache doctor/g)).toHaveLength(1);
   }));
 
 test("a region that keeps only one of its replicas keeps one that answers", () =>
