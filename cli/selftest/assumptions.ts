@@ -202,10 +202,14 @@ function consequenceOfCapacity(callsPerSecond: number): string {
   );
 }
 
-/** `bound` is in milliseconds. A lower bound can show that the queue is too long, but never that it is short enough. */
-export function queueFinding(bound: Bound): Finding {
+/**
+ * `bound` is in milliseconds. A lower bound can show that the queue is too long, but never that it is short enough. `rate`
+ * is the result of the saturation. If that has not found the object's limit, the calls may have waited in their caller.
+ */
+export function queueFinding(bound: Bound, rate: Bound): Finding {
   const isLimit = bound.stoppedBy === undefined;
-  const verdict = bound.value > QUEUE_MS_MAX ? "differs" : isLimit ? "holds" : "inconclusive";
+  const isOfObject = isLimit || rate.stoppedBy === undefined;
+  const verdict = isOfObject && bound.value > QUEUE_MS_MAX ? "differs" : isLimit ? "holds" : "inconclusive";
   const nearest = bound.value < LONG_QUEUE_MS_MIN ? QUEUES_MS.short : QUEUES_MS.long;
   const consequences = {
     holds: `The benchmarks with a queue of ${figure(nearest)} ms apply.`,
@@ -218,6 +222,7 @@ export function queueFinding(bound: Bound): Finding {
     assumed: `${figure(QUEUES_MS.long)} ms or less`,
     measured: `${isLimit ? "about " : ""}${textOf(bound)} ms`,
     ...bound,
+    ...(!isOfObject && { stoppedBy: `${bound.stoppedBy}, and the calls may have waited in their caller` }),
     consequence: consequences[verdict],
   };
 }

@@ -11,7 +11,10 @@ import { messageOf } from "./outcome.ts";
 /** The time between two bursts. The queue shrinks meanwhile, so the result is too low by about this much. */
 export const BURST_INTERVAL_MS = 50;
 const OVERLOAD_FACTOR = 2;
-/** These bursts make a queue of eight seconds, which ends well within the deadline of an experiment. */
+/**
+ * These bursts make a queue of up to eight seconds, which ends well within the deadline of an experiment. If a request may
+ * have only six calls open, they queue at most 960.
+ */
 const BURSTS_MAX = 160;
 
 /**
@@ -32,6 +35,7 @@ export async function findQueue(
   );
   const bursts: BurstResult[] = [];
   let failure: string | undefined;
+  const isRefused = () => bursts.some(({ refusal }) => refusal !== undefined);
 
   async function sendBurst(): Promise<void> {
     try {
@@ -45,12 +49,15 @@ export async function findQueue(
 
   async function overload(): Promise<string> {
     const sent: Promise<void>[] = [];
-    while (sent.length < BURSTS_MAX && failure === undefined && !bursts.some(({ isOverloaded }) => isOverloaded)) {
+    while (sent.length < BURSTS_MAX && failure === undefined && !isRefused()) {
       sent.push(sendBurst());
       await connection.sleep(BURST_INTERVAL_MS);
     }
     await Promise.all(sent);
-    return failure ?? "the platform refused no call";
+    // The probe's calls do no work. If the platform limits their number, as many calls to a shard would wait longer.
+    return (
+      failure ?? (isRefused() ? "the platform refused a call, but not for its wait" : "the platform refused no call")
+    );
   }
 
   return queueOf(bursts, await connection.run(overload, signal).catch(messageOf));
@@ -61,8 +68,9 @@ function queueOf(bursts: readonly BurstResult[], stoppedBy: string): Bound {
   const timesOf = (some: readonly BurstResult[]) => some.flatMap(({ tookMs }) => tookMs ?? []).sort((a, b) => a - b);
   const all = timesOf(bursts);
   const waitOf = (tookMs = 0) => Math.round(tookMs - (all[0] ?? 0));
-  const atLimit = timesOf(bursts.filter(({ isOverloaded }) => isOverloaded));
-  if (atLimit.length === 0) return { value: waitOf(all.at(-1)), stoppedBy };
+  const refused = bursts.filter(({ refusal }) => refusal === "queued_too_long");
+  if (refused.length === 0) return { value: waitOf(all.at(-1)), stoppedBy };
   // Takes the median, because a single call may be slow for another reason.
-  return { value: waitOf(atLimit[Math.floor(atLimit.length / 2)]) };
+  const atLimit = timesOf(refused);
+  return { value: waitOf(atLimit[Math.floor(atLimit.length / 2)] ?? all.at(-1)) };
 }

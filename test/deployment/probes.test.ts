@@ -3,6 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 import {
+  type Bound,
   bindingCallsFinding,
   limitFindings,
   objectDataCentreFinding,
@@ -282,9 +283,9 @@ describe("saturation", () => {
 describe("the queue", () => {
   const CAPACITY = 200;
 
-  async function measure(cluster: Cluster, connection = connect(cluster)) {
+  async function measure(cluster: Cluster, connection = connect(cluster), rate: Bound = { value: CAPACITY }) {
     await cluster.operator.send("POST", "/admin/v1/probe", JSON.stringify({ kind: "start", objects: ["loaded"] }));
-    return queueFinding(await findQueue(connection, "loaded", CAPACITY));
+    return queueFinding(await findQueue(connection, "loaded", rate.value), rate);
   }
 
   test.each([
@@ -347,6 +348,32 @@ describe("the queue", () => {
       });
       expect(calls).toBeLessThan(100);
     }));
+
+  test("is inconclusive if the caller may be the bottleneck, however long the calls wait", () =>
+    withCluster(PAID, async (cluster) => {
+      const caller = new CallQueue(1, CAPACITY, Number.POSITIVE_INFINITY);
+      cluster.deployment.onCall = () => cluster.time.pass(caller.enter("probe", cluster.time.nowMs));
+      const rate = { value: CAPACITY, stoppedBy: "the caller may be the bottleneck" };
+      expect(await measure(cluster, connect(cluster), rate)).toMatchObject({
+        verdict: "inconclusive",
+        stoppedBy: expect.stringContaining("may have waited in their caller"),
+      });
+    }));
+
+  test.each([
+    ["Too many requests for the same object within a 10 second window", /^at least \d+ ms$/, "inconclusive"],
+    ["Too many requests queued", /^at least \d+ ms$/, "inconclusive"],
+    ["Requests queued for too long", /^about [23]\d\d ms$/, "holds"],
+  ])("that suddenly refuses all calls with the error %s", (text, measured, verdict) =>
+    withCluster(PAID, async (cluster) => {
+      cluster.deployment.createQueue = () => new CallQueue(1, CAPACITY);
+      const refusal = Object.assign(new Error(`Durable Object is overloaded. ${text}.`), { overloaded: true });
+      // The start takes two calls, and each burst twenty.
+      let calls = 0;
+      cluster.deployment.onCall = () => ++calls > 2 + 7 * 20 && Promise.reject(refusal);
+      expect(await measure(cluster)).toMatchObject({ measured: expect.stringMatching(measured), verdict });
+    }),
+  );
 
   test("gives a lower bound if the requests of the phase run out", () =>
     withCluster(PAID, async (cluster) => {

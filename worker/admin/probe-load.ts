@@ -11,6 +11,9 @@ import {
   PROBE_LOAD_LOOPS,
 } from "./probe-schemas.ts";
 
+/** The platform's other errors for overload limit the number, the size or the rate of calls, and not their wait. */
+const QUEUED_TOO_LONG = /Requests queued for too long/;
+
 /** Makes calls one after another, until `most` have succeeded, one has failed, or the time is over. */
 export async function countBindingCalls(
   call: () => Promise<unknown>,
@@ -62,9 +65,10 @@ export async function sendBurst(call: () => Promise<unknown>, calls: number, now
   const errors = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
   // The account's limit on load says nothing about this object's queue.
   const isOverload = (error: unknown) => classifyTransportError(error).kind === "overloaded" && !isAccountLoad(error);
+  const isQueuedTooLong = errors.some((error) => isOverload(error) && QUEUED_TOO_LONG.test(String(error)));
   return {
     tookMs: results[0]?.status === "fulfilled" ? results[0].value : undefined,
-    isOverloaded: errors.some(isOverload),
+    refusal: isQueuedTooLong ? "queued_too_long" : errors.some(isOverload) ? "overloaded" : undefined,
     hasFailed: !errors.every(isOverload),
   };
 }

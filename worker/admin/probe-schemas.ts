@@ -123,9 +123,9 @@ export type LoadResult = z.infer<typeof loadResultSchema>;
 const burstResultSchema = z.lazy(() =>
   z.object({
     tookMs: z.optional(z.number()).check(z.describe("The duration of the first call. Absent if it got no reply.")),
-    isOverloaded: z
-      .boolean()
-      .check(z.describe("Whether the platform refused a call because the object is overloaded.")),
+    refusal: z
+      .optional(z.enum(["queued_too_long", "overloaded"]))
+      .check(z.describe("Whether the platform refused calls for their wait, or for another overload of the object.")),
     hasFailed: z.boolean().check(z.describe("Whether a call failed for another reason.")),
   }),
 );
