@@ -49,7 +49,8 @@ export async function findQueue(
 
   async function overload(): Promise<string> {
     const sent: Promise<void>[] = [];
-    while (sent.length < BURSTS_MAX && failure === undefined && !isRefused()) {
+    const burstsMax = Math.min(BURSTS_MAX, connection.leftRequests);
+    while (sent.length < burstsMax && failure === undefined && !isRefused()) {
       sent.push(sendBurst());
       await connection.sleep(BURST_INTERVAL_MS);
     }

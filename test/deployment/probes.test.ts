@@ -383,6 +383,7 @@ describe("the queue", () => {
       const connection = new Connection({ url: ORIGIN, token: TOKEN, fetch }, { requests: 21, ms: 60_000 });
       expect(await measure(cluster, connection)).toMatchObject({
         measured: "at least 1,000 ms",
+        stoppedBy: "the platform refused no call",
         verdict: "inconclusive",
       });
     }));
