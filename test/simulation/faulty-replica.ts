@@ -19,7 +19,8 @@ import type { World } from "./world.ts";
  * for each write and strong read while one replica is faulty.
  */
 export const PROGRESS_MS_MAX = 12_000;
-export const PHASE_FAULT_KINDS = [...REPLICA_FAULT_KINDS, "busy"] as const;
+/** `restart_loop` selects a rare case of `reset`: the last leader of a hibernated group is reset in every call. */
+export const PHASE_FAULT_KINDS = [...REPLICA_FAULT_KINDS, "busy", "restart_loop"] as const;
 export type PhaseFaultKind = (typeof PHASE_FAULT_KINDS)[number];
 
 const GROUP_STATES = ["awake", "quiescent", "hibernated"] as const;
@@ -66,19 +67,21 @@ export class FaultyReplicaPhase {
     world.resumeQuiet();
     const leader = this.#leader;
     if (leader === undefined) return;
-    const kind = world.config.onlyFault ?? random.pick([...possibleFaults(leader), "busy" as const]);
+    const chosen = world.config.onlyFault ?? random.pick([...possibleFaults(leader), "busy" as const]);
+    const isLoop = chosen === "restart_loop";
+    const kind = isLoop ? "reset" : chosen;
     if (kind === "busy") return this.#demandNoElection(leader);
     if (!possibleFaults(leader).includes(kind)) return;
 
-    await this.#idleUntil(random.pick(GROUP_STATES));
+    await this.#idleUntil(isLoop ? "hibernated" : random.pick(GROUP_STATES));
     const lastLeader = this.#leader ?? leader;
     const followers = this.#hosts.filter((host) => host !== lastLeader);
     // Damage from the storm may still be undiscovered, and would be a second fault.
     const damaged = this.#hosts.find(({ hasRotted }) => hasRotted);
-    const victim = damaged ?? (random.chance(2 / 3) ? lastLeader : random.pick(followers));
+    const victim = damaged ?? (isLoop || random.chance(2 / 3) ? lastLeader : random.pick(followers));
     const role = victim === lastLeader ? "leader" : "follower";
     const state = this.#state;
-    const endFault = injectFault(victim, kind, random);
+    const endFault = isLoop ? beginFault(victim, kind, { resets: { share: 1 } }) : injectFault(victim, kind, random);
     const situation = `while ${victim.name} (${role}, group ${state}) has the fault ${kind} ${JSON.stringify(victim.fault)}`;
     if (!(await this.#demandProgress(ROUNDS, situation))) return;
     world.coverage.count(`progress with a faulty ${role}: ${kind}`);

@@ -158,7 +158,8 @@ describe("simulation", () => {
   it.each(sweep(PHASE_FAULT_KINDS))("keeps every promise while one replica has the fault %s", async (fault) => {
     const reports = await reportsOf(seedsFrom(1, FAULT_RUNS), JOBS, undefined, undefined, fault);
     expect(reports.flatMap(({ seed, violations }) => violations.map((violation) => ({ seed, violation })))).toEqual([]);
-    const row: Counted = fault === "busy" ? "busy leader stayed the leader" : `progress with a faulty leader: ${fault}`;
+    const kind = fault === "restart_loop" ? "reset" : fault;
+    const row: Counted = kind === "busy" ? "busy leader stayed the leader" : `progress with a faulty leader: ${kind}`;
     if (IS_FULL_EFFORT) expect(reports.some(({ counts }) => counts[row] !== undefined)).toBe(true);
   });
 

@@ -34,7 +34,7 @@ export const RAFT: readonly Mutant[] = [
     find: "restartPauseMs: 1_800,",
     replace: "restartPauseMs: 0,",
     workload: "readers",
-    fault: "reset",
+    fault: "restart_loop",
   },
   {
     name: "votes-for-outdated-log",
