@@ -6,18 +6,16 @@ import { CHECK, RECORD, report } from "../harness/report.ts";
 import { found, judge, noisy, target } from "../harness/targets.ts";
 import { each } from "../world/comparison.ts";
 import { recordSite } from "./pages.ts";
-import { PART_NAMES, PARTS, type Part, type PartName } from "./parts.ts";
+import { PART_NAMES, PARTS, type Part, type PartName, QUEUES_MS } from "./parts.ts";
 import { runSite } from "./run.ts";
 import { figuresOf, traceOf } from "./seconds.ts";
 
 const SCALE = 40;
-/** Cloudflare does not say how long it queues a call before it refuses further ones. */
-const QUEUES_MS = { long: 5_000, short: 300 };
 const QUEUES = ["long", "short"] as const;
 
 const OPTIONS = {
   only: someOf(PART_NAMES, "run only these parts"),
-  seed: whole(3_001, "first seed; use others than the default ones to tune the product"),
+  seed: whole(13_001, "first seed; use others than the default ones to tune the product"),
   seeds: whole(5, "how many seeds run with the long queue; the short one gets the first"),
   queue: someOf(QUEUES, "run only with these queues, of 5 s and of 300 ms"),
   scale: whole(undefined, `divides the isolates, the requests and the capacity of objects (default: ${SCALE})`),

@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { percent } from "../world/comparison-report.ts";
 import { markdown } from "../world/markdown.ts";
 import { projectFile, withParts } from "../world/recording.ts";
-import { PART_NAMES, PARTS, type PartName } from "./parts.ts";
+import { PART_NAMES, PARTS, type PartName, QUEUES_MS } from "./parts.ts";
 import { pricesTable } from "./prices.ts";
 import type { Figures } from "./seconds.ts";
 
@@ -22,7 +22,7 @@ type Page = keyof typeof TABLES;
 export const PAGES = Object.keys(TABLES) as Page[];
 const RECORDED = new URL("recorded.json", import.meta.url);
 
-type Runs = Partial<Record<PartName, readonly Figures[]>>;
+type Runs = Partial<Record<PartName, readonly (Figures & { readonly queue_ms: number })[]>>;
 /** `before` is from the commit that the page names, and is never recorded again. */
 type Recorded = Record<"before" | "now", Runs>;
 
@@ -57,10 +57,17 @@ function summaryTable({ now }: Recorded): string {
     const [{ title }, runs] = [PARTS[name], now[name]];
     if (runs === undefined) return [];
     const worst = worstOf(runs);
-    const cells = [percent(worst("failed_share")), `${worst("loads")}`, `${worst("bad_until_seconds") || "–"}`];
-    return [[title.charAt(0).toUpperCase() + title.slice(1), `${runs.length}`, ...cells, `${worst("seconds")}`]];
+    const failed = [QUEUES_MS.long, QUEUES_MS.short].map((queueMs) => {
+      const some = runs.filter((run) => run.queue_ms === queueMs);
+      return some.length === 0 ? "–" : percent(worstOf(some)("failed_share"));
+    });
+    const cells = [...failed, `${worst("loads")}`, `${worst("bad_until_seconds") || "–"}`];
+    return [[title.charAt(0).toUpperCase() + title.slice(1), ...cells, `${worst("seconds")}`]];
   });
-  return markdown(["Event", "Runs", "Failed", "Loads", "Last bad second", "Seconds measured"], rows);
+  return markdown(
+    ["Event", "Failed, long queue", "Failed, short queue", "Loads", "Last bad second", "Seconds measured"],
+    rows,
+  );
 }
 
 function worstOf(runs: readonly Figures[]): (name: keyof Figures) => number {

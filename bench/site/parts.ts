@@ -15,6 +15,8 @@ import {
 import type { Scenario, Stage } from "./run.ts";
 import type { Figures } from "./seconds.ts";
 
+/** Cloudflare does not say how long it queues a call before it refuses further ones. */
+export const QUEUES_MS = { long: 5_000, short: 300 };
 /** The site has this long to recover from an event. */
 const RECOVERY_SECONDS = 30;
 const STRONG_RISE_SECONDS = 12;
@@ -85,17 +87,13 @@ const SHOP = {
   warmUpSeconds: 10,
   seconds: 30,
 } as const;
-/**
- * The shop with more traffic than it can serve without hash tags. There is no fault. Each such part runs only once,
- * because a run that collapses takes minutes.
- */
+/** The shop with about as much traffic as it can serve without hash tags, or more. There is no fault. */
 const LARGE_SHOP = {
   ...SHOP,
   perSecond: 2_500,
   riseSeconds: 10,
   warmUpSeconds: 0,
   goals: [NONE_FAIL],
-  scale: 40,
 } as const;
 const FAILING_RUNS: Goal = {
   id: "failing_share",
@@ -161,10 +159,21 @@ export const PARTS = {
     ...BUSY,
     title: "the page is purged, and its values load for 5 s",
     cause: slowDownSource,
-    tried:
-      "One of six runs misses it, by one second. Nothing was tried, because the cause is the overload after a hard purge.",
+    tried: "One of six runs misses it. Nothing was tried, because the cause is the overload after a hard purge.",
   },
-  shop: { ...SHOP, title: "the shop, with calls held for 2 s", cause: holdCalls, goals: RECOVERS_SOON },
+  shop: {
+    ...SHOP,
+    title: "the shop, with calls held for 2 s",
+    cause: holdCalls,
+    goals: RECOVERS_SOON,
+    tried: "One of six runs misses it. With early hedges of batches, as many of 20 runs had failures.",
+  },
+  shop_2000: {
+    ...LARGE_SHOP,
+    title: "the shop rises to 2,000 requests a second",
+    perSecond: 2_000,
+    shop: { departments: 10, hasHashTags: false },
+  },
   shop_2500: {
     ...LARGE_SHOP,
     title: "the shop rises to 2,500 requests a second",
