@@ -176,9 +176,8 @@ const REQUEST = {
     action: "Replace its long part, such as a URL or a query, with a SHA-256 hash.",
   },
   "unexpected-query": {
-    meaning:
-      "The URL of a key has a query string. Options of a key are headers, so the `?` is probably part of the key.",
-    action: "Write `?` in a key as `%3F`.",
+    meaning: "The URL of a key has a query string, but the options of a key are headers.",
+    action: "Send a lifetime as `Cache-Control: max-age=60`. Write `?` in a key as `%3F`.",
   },
   "unknown-header": {
     meaning: "The request has a `Halo-*` header that this release does not know.",

@@ -18,17 +18,29 @@ const URL_TEXT = /^[\x21-\x7e]*$/;
 /** Matches a URL up to its key: `/v1/kv/`, another route of that form, or `/admin/v1/keys/`. */
 const BEFORE_KEY = /^\w+:\/\/[^/]*(?:\/v1\/\w+|\/admin\/v1\/keys)\//;
 
+/** Matches a parameter with which other caches take a lifetime, such as `ttl`, KV's `expiration_ttl` or Redis's `EX`. */
+const LIFETIME_PARAMETER = /[?&](?:(?:cache[_-]?)?ttl|expir|(?:s-)?max[_-]?age|lifetime|[ep]x(?:at)?=)/i;
+
+/** Matches the routes whose lifetime is in `Cache-Control`. That of a lock is not. */
+const TAKES_CACHE_CONTROL = /^\w+:\/\/[^/]*\/v1\/(?:kv|touch|append|counters)\//;
+
 /** Returns the key in `url`, the absolute URL of the request. Clients must percent-encode `?` and `#` in keys. */
 export function keyOf(url: string): Parsed<string> {
   const raw = url.slice(BEFORE_KEY.exec(url)?.[0].length ?? url.length);
   if (raw === "") return refused("malformed-key", "the key is empty; expected it at the end of the path");
-  if (raw.includes("?")) return refused("unexpected-query", `unexpected query; write "?" in a key as %3F`);
+  if (raw.includes("?")) return refused("unexpected-query", `unexpected query; ${adviceFor(url)}`);
   if (!URL_TEXT.test(raw))
     return refused("malformed-key", "the path has characters that must be percent-encoded as UTF-8");
   const key = decodeKey(raw);
   if (key === undefined)
     return refused("malformed-key", "the percent-encoding is not valid UTF-8; expected %XX of UTF-8 bytes");
   return checkKey(key);
+}
+
+function adviceFor(url: string): string {
+  const escaping = `write "?" in a key as %3F`;
+  if (!TAKES_CACHE_CONTROL.test(url) || !LIFETIME_PARAMETER.test(url.slice(url.indexOf("?")))) return escaping;
+  return `to give a value a lifetime, write it with the header "Cache-Control: max-age=<seconds>"; otherwise, ${escaping}`;
 }
 
 /** Checks the rules for every key in a request, whether the key is in the path or in the body. */

@@ -189,6 +189,7 @@ const REFUSED: [string, string, string, number, string, RegExp, Body?, Record<st
   ],
   ["a long key", "POST", `/v1/touch/${key}`, 414, "key-too-long", /1025/],
   ["a query", "POST", "/v1/touch/t?x", 400, "unexpected-query", /%3F/],
+  ["a lifetime as a query", "PUT", "/v1/kv/t?ttl=60", 400, "unexpected-query", /Cache-Control/],
 
   ["an unknown parameter", "GET", "/v1/scan?prefx=a", 400, "malformed-query", /prefx/],
   ["a parameter twice", "GET", "/v1/scan?prefix=a&prefix=b", 400, "malformed-query", /twice/],

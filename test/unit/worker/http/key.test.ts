@@ -56,6 +56,34 @@ describe("the key of a request", () => {
     });
   }
 
+  const detailOf = (path: string) => {
+    const read = keyOf(urlOf(path));
+    return read.ok ? undefined : read.problem.detail;
+  };
+
+  it.each([
+    "ttl=60",
+    "a=b&TTL=60",
+    "ttlMs=1",
+    "cacheTtl=1",
+    "expiration_ttl=60",
+    "expires_in=1",
+    "max-age=60",
+    "EX=60",
+  ])("names Cache-Control first for the query %s, which looks like a lifetime", (query) =>
+    expect(detailOf(`a?${query}`)).toMatch(/Cache-Control: max-age=.*%3F/),
+  );
+
+  it.each(["a?page=2", "a?bottle=1", "a?q=ttl", "a?export=1", "a&ttl=1?b"])(
+    "only advises escaping for %s, whose query is no lifetime",
+    (path) => expect(detailOf(path)).toBe('unexpected query; write "?" in a key as %3F'),
+  );
+
+  it("does not name Cache-Control for a lock, which would ignore it", () => {
+    const problem = { detail: expect.not.stringContaining("Cache-Control") };
+    expect(keyOf("https://cache.example/v1/locks/a?ttl=60")).toMatchObject({ ok: false, problem });
+  });
+
   it("refuses a path without a key", () => {
     expect(keyOf("https://cache.example/v1/kv")).toMatchObject({ ok: false, problem: { slug: "malformed-key" } });
   });
