@@ -70,6 +70,12 @@ export function percent(share: number): string {
   return `${(share * 100).toFixed(share > 0 && share < 0.1 ? 1 : 0)}%`;
 }
 
+function monthlyDollars(name: TrafficName, dollarsPerMillion: number): number {
+  const traffic = TRAFFIC[name];
+  const perSecond = "everySeconds" in traffic ? 1 / traffic.everySeconds : traffic.gets + traffic.puts;
+  return (dollarsPerMillion * perSecond * SECONDS_PER_MONTH) / 1e6;
+}
+
 function readmeTable({ realistic }: Comparison): string {
   const row = (title: string, cell: (store: Store) => string) => [title, cell("halo"), cell("plain_object")];
   const median = (title: string, traffic: TrafficName, kind: "get" | "put") =>
@@ -83,6 +89,11 @@ function readmeTable({ realistic }: Comparison): string {
       median("Median write, at the same rate", "busy", "put"),
       price("Price of a million requests at that rate, without the Worker", "busy"),
       median("Median strong read, at one request in 200 seconds", "cold", "get"),
+      price("Price of a million requests at that rate, without the Worker", "cold"),
+      row("Price of a month at that rate", (store) => {
+        const perMillion = realistic.cold[store].dollars_per_million;
+        return `$${monthlyDollars("cold", perMillion).toFixed(2)}`;
+      }),
     ],
   );
 }
@@ -133,11 +144,8 @@ function regionTable({ homes }: Comparison): string {
 /** Dollars for 30 days, with the Worker requests. */
 function monthlyTable({ realistic }: Comparison): string {
   const rows = TRAFFIC_NAMES.map((name) => {
-    const traffic = TRAFFIC[name];
-    const perSecond = "everySeconds" in traffic ? 1 / traffic.everySeconds : traffic.gets + traffic.puts;
     const cells = STORES.map((store) => {
-      const perMillion = realistic[name][store].dollars_per_million + PRICES.workerMillionRequests;
-      const dollars = (perMillion * perSecond * SECONDS_PER_MONTH) / 1e6;
+      const dollars = monthlyDollars(name, realistic[name][store].dollars_per_million + PRICES.workerMillionRequests);
       return dollars.toFixed(dollars < 100 ? 2 : 0);
     });
     return [TRAFFIC_TITLES[name], ...cells];
