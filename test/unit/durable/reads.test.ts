@@ -361,6 +361,27 @@ describe("time", () => {
     expect(await group.clock.until(follower.read("k", "eventual"))).toMatchObject({ status: "not_leader" });
   });
 
+  test("race: a follower does not adopt a deposed leader's clock from a pong that the successor's entry overtakes", async () => {
+    const group = new ShardGroup();
+    const [deposed, follower, successor] = [group.host(0), group.host(1), group.host(2)];
+    deposed.clockOffsetMs = 3_600_000;
+    await group.lead(0);
+    await group.clock.pass(2 * EVENTUAL_AGE_MS_MAX);
+    const delivery = Promise.withResolvers<void>();
+    const call = group.network.call.bind(group.network);
+    vi.spyOn(group.network, "call").mockImplementationOnce((ping, run) =>
+      call(ping, run).finally(() => delivery.promise),
+    );
+    const read = follower.read("k", "eventual");
+    await group.clock.pass(2 * group.network.oneWayMs);
+    expect(group.network.calls.at(-1)).toMatchObject({ kind: "ping", to: deposed.member });
+    group.network.fault(deposed.member, "refused");
+    await group.clock.until((await group.newLeader([successor])).put("k", "v", { ttlMs: 600_000 }));
+    await group.clock.when(() => follower.replica.status().keys === 1);
+    delivery.resolve();
+    expect(textIn(await group.clock.until(read))).toBe("v");
+  });
+
   test("a follower takes the time from a leader that a failed election has not deposed, with one ping", async () => {
     const group = new ShardGroup();
     await group.lead(0);
