@@ -11,9 +11,12 @@ type MembershipStatus = Pick<ReplicaStatus, "commitIndex" | "epoch" | "isSettled
  * Whether the shard's former replicas have left its group for good. `answers` has the statuses of the listed replicas,
  * by name.
  *
- * In the log of every listed replica, the listed replicas must be the committed members, so that every later leader is
- * one of them. A follower that has hibernated may have forgotten that its last entries are committed. So it is enough
- * that another replica reports these members as committed, with a commit index that covers the follower's whole log.
+ * The wipe is safe because a listed replica knows that the removal is committed, and no listed replica has an unlisted
+ * voter in its newest membership. Every later leader has the committed entry, and so needs no former replica's vote.
+ *
+ * One such replica is enough, because a follower that has restarted may have forgotten its commit index. As a precaution,
+ * that follower must have all listed voters, and no entry beyond the other replica's commit index. This does not show
+ * that its entries are committed, because the statuses are compared without the entries' terms.
  *
  * Each replica must also know the epoch that introduced this list. Otherwise this could happen:
  * 1. The shard gains replicas and loses them again, so two topologies have the same list.

@@ -601,7 +601,7 @@ describe("a replaced replica", () => {
   });
 
   test.each<[string, Partial<ReplicaStatus>]>([
-    ["has an entry that no replica knows to be committed", { isSettled: false, lastIndex: 8 }],
+    ["is not settled, and has an entry beyond every commit index", { isSettled: false, lastIndex: 8 }],
     ["lacks one of the listed voters", { isSettled: false, voters: ["1.1", "2.1"] }],
     ["judges by an older topology", { epoch: 0 }],
     ["has other voters than the listed ones", { voters: ["0.1", "1.1", "2.1"] }],
@@ -612,7 +612,7 @@ describe("a replaced replica", () => {
     expect(cluster.wipeCalls).toEqual([]);
   });
 
-  test("stays while only a replica that is not settled has committed the log of another", async () => {
+  test("stays while only replicas that are not settled have a commit index as high as their last index", async () => {
     const { cluster, kept } = replaced();
     const behind = { isSettled: true, lastIndex: 3, commitIndex: 3 };
     cluster.reports = (name) => (name === kept ? behind : { isSettled: false, lastIndex: 7 });
@@ -620,14 +620,14 @@ describe("a replaced replica", () => {
     expect(cluster.wipeCalls).toEqual([]);
   });
 
-  test("stays while a settled replica has the last entry of another, but does not know it to be committed", async () => {
+  test("stays while only the last index of a settled replica, and not its commit index, reaches another's last index", async () => {
     const { cluster, kept } = replaced();
     cluster.reports = (name) => ({ isSettled: name !== kept, lastIndex: 8, commitIndex: 7 });
     await cluster.healthCheck();
     expect(cluster.wipeCalls).toEqual([]);
   });
 
-  test("is wiped if a follower has forgotten that its last entry is committed, and another replica knows it", async () => {
+  test("is wiped if a follower has forgotten that the removal is committed, and another replica knows it", async () => {
     const { cluster, old, kept } = replaced();
     cluster.reports = (name) => ({ lastIndex: 7, isSettled: name !== kept, commitIndex: name === kept ? 6 : 7 });
     await cluster.healthCheck();
