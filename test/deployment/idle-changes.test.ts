@@ -103,6 +103,26 @@ test.for(["12000", "3600000"])(
     }),
 );
 
+test("the health check wipes a former replica although a follower has forgotten that the removal is committed", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off" }, async ({ deployment, halo, operator }) => {
+    await halo.set("a", 1);
+    await operator.change({ kind: "replace_replica", shard: 0, replica: 2, region: "weur" });
+    const former = operator.object("halo:halo:s0:r2:g1");
+    const follower = operator.object("halo:halo:s0:r2:g2");
+    await operator.until("the removal is committed", async () => (await operator.status(follower.name)).isSettled);
+    // A follower stores its commit index when its group quiesces. This one is down at that time.
+    follower.stop();
+    await operator.untilHibernated();
+    follower.isDown = false;
+    expect(await operator.status(follower.name)).toMatchObject({ isSettled: false, voters: { length: 3 } });
+    // Ends the instance that has answered. Otherwise it would campaign, and learn the commit index.
+    follower.evict();
+    await deployment.cron();
+    expect((await operator.published()).shards[0]?.former).toBeUndefined();
+    expect(former.stored.tables.filter((table) => table.startsWith("log_"))).toEqual([]);
+    expect(await halo.get("a")).toBe(1);
+  }));
+
 test.for(["5000", "12000", "60000", "3600000"])(
   "with a HALO_QUIESCE_MS of %s, an idle group comes to rest, so that a health check causes no election",
   (HALO_QUIESCE_MS) =>
