@@ -140,3 +140,27 @@ test.for(["5000", "12000", "60000", "3600000"])(
       expect([...methods]).not.toContain("receive");
     }),
 );
+
+// With the default, the group quiesces before its leader misses the follower. With a minute, a keep-alive call fails first.
+// The leader then repeats it at every heartbeat, until the group has been idle for three times that minute.
+test.for([
+  { HALO_QUIESCE_MS: "5000", least: 2, most: 2 },
+  { HALO_QUIESCE_MS: "60000", least: 2_200, most: 2_400 },
+])(
+  "with a HALO_QUIESCE_MS of $HALO_QUIESCE_MS, a follower that dies after the last write costs at most $most calls",
+  ({ HALO_QUIESCE_MS, least, most }) =>
+    withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off", HALO_QUIESCE_MS }, async (cluster) => {
+      const { halo, operator, time } = cluster;
+      const [shard] = await operator.shards();
+      const follower = operator.object(shard?.replicas.find(({ name }) => name !== shard.leader)?.name);
+      // The cold start may leave the leader suspected, and it then keeps no follower alive. A later write ends that.
+      await time.pass(2_000);
+      await halo.set("a", 1);
+      await time.pass(2_000);
+      follower.stop();
+      const { length } = await callsDuring(cluster, () => operator.untilHibernated());
+      expect(length).toBeGreaterThanOrEqual(least);
+      expect(length).toBeLessThanOrEqual(most);
+      expect(await callsDuring(cluster, () => time.pass(600_000))).toEqual([]);
+    }),
+);
