@@ -303,3 +303,24 @@ test("race: while its only replica is being replaced, a shard can still commit",
     await deployment.cron();
     expect(deployment.log.filter((line) => line.includes("shard_cannot_commit"))).toEqual([]);
   }));
+
+test("race: a shard whose only replica is replaced after the health check has read the topology is not reported", () =>
+  withCluster(ONE, async (cluster) => {
+    const { deployment, halo, operator, time } = cluster;
+    await halo.set("a", 1);
+    const replaced = Promise.withResolvers<void>();
+    let hasReadTopology = false;
+    deployment.onCall = ({ from, method }) => {
+      if (!isRunner(from) || method !== "health") return undefined;
+      hasReadTopology = true;
+      return replaced.promise;
+    };
+    const checked = deployment.cron();
+    await operator.until("the health check has read the topology", () => hasReadTopology);
+    await operator.change({ kind: "replace_replica", shard: 0, replica: 0, region: "weur" });
+    replaced.resolve();
+    await time.until(checked);
+    expect(takeEvents(cluster, "shard_cannot_commit")).toEqual([]);
+    expect(takeEvents(cluster, "health_check")).toMatchObject([{ cannotCommit: 0 }]);
+    expect(await halo.get("a")).toBe(1);
+  }));

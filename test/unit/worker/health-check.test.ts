@@ -671,6 +671,34 @@ describe("a shard whose members change", () => {
     expect(woken).toEqual(expected);
   });
 
+  test.for([
+    ["only the other is reported", (changed: Topology) => Promise.resolve(changed), [1]],
+    [
+      "both are reported if the Directory no longer answers",
+      () => Promise.reject(new Error("no way to the Directory")),
+      [0, 1],
+    ],
+  ] as const)(
+    "race: of two shards that seem unable to commit, one changes, and %s",
+    async ([, readAgain, reported]) => {
+      const cluster = new Cluster();
+      for (const shard of [0, 1]) for (const name of cluster.names(shard).slice(1)) cluster.down.add(name);
+      const changed = changedTopology(cluster.document, {
+        kind: "replace_replica",
+        shard: 0,
+        replica: 1,
+        region: "oc",
+      });
+      if (!changed.ok) throw new Error("the replacement is valid");
+      const first = [cluster.topology()];
+      const { cannotCommit } = await healthCheck({
+        ...cluster,
+        topology: () => first.pop() ?? readAgain(changed.topology),
+      });
+      expect(cannotCommit.map(({ shard }) => shard)).toEqual(reported);
+    },
+  );
+
   test("is examined again before it counts as unable to commit", async () => {
     const cluster = replacing();
     const starting = new Set(cluster.names(0).slice(1));
