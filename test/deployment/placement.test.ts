@@ -65,6 +65,20 @@ function candidatesOf({ deployment }: Cluster): string[] {
 }
 
 describe("the health check", () => {
+  test("leaves no object in memory if the probes between its candidates never end", () =>
+    withVoters({ voters: ["IAD IAD IAD"] }, async (cluster) => {
+      const { deployment, operator } = cluster;
+      let lostProbes = 0;
+      deployment.onCall = ({ from, method }) => {
+        if (method !== "probe" || isRunner(from)) return undefined;
+        lostProbes++;
+        return new Promise(() => {});
+      };
+      await healthChecks(cluster);
+      expect(lostProbes).toBeGreaterThan(0);
+      await operator.untilHibernated();
+    }));
+
   test("moves the first shard's voters to the nearest distinct data centres in one run, while they are written to", () =>
     withVoters({ voters: ["IAD IAD IAD"] }, async (cluster) => {
       const { deployment, halo, operator, time } = cluster;
