@@ -173,6 +173,19 @@ describe("a signed token", () => {
     expect((await read(await signed({ scope: "read", ...registered }, SOON))).status).toBe(404);
   });
 
+  test("with an audience is accepted only if that is the cluster's whole name, or a list that has it", async () => {
+    const { read } = edge();
+    const readFor = async (aud: unknown) => await read(await signed({ scope: "read", aud }, SOON));
+    for (const aud of ["test", ["test"], ["test-staging", "test"]])
+      expect((await readFor(aud)).status, JSON.stringify(aud)).toBe(404);
+    const similar = ["test-staging", "latest", "other test", "other,test", "tes", "TEST", ""];
+    for (const aud of [...similar, ...similar.map((name) => [name]), [], ["te", "st"], [["test"]], null, 7, {}]) {
+      const reply = await readFor(aud);
+      expect(reply.status, JSON.stringify(aud)).toBe(401);
+      expect((await problemOf(reply)).detail).toMatch(/^aud: /);
+    }
+  });
+
   test("may have the scope admin, and appears in audit events by its subject", async () => {
     const { call, audited } = edge();
     const token = await signed({ scope: "admin", sub: "ops-7" }, SOON);
