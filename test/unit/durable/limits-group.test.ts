@@ -14,11 +14,11 @@ import { Shards } from "./transactions/shards.ts";
 const KEY = systemKey("limit", "", "l");
 const MINUTE = { limit: 1_000, windowMs: 60_000, algorithm: "sliding_window", cost: 1 } as const;
 
-function ask(host: Host, rate: Partial<LimitMutation> = {}) {
+function ask(host: Host, rate: Partial<LimitMutation> = {}, deadlineMs = 2_000) {
   const { key = KEY } = rate;
   const mutation: LimitMutation = { kind: "limit", slot: slotOf(key), key, ...MINUTE, ...rate };
   const header = { v: PROTOCOL_VERSION, to: host.name, epoch: 0, slot: mutation.slot };
-  return host.replica.write({ ...header, mutation, deadlineMs: 2_000 });
+  return host.replica.write({ ...header, mutation, deadlineMs });
 }
 
 async function take(host: Host, rate: Partial<LimitMutation> = {}): Promise<boolean | string> {
@@ -105,6 +105,19 @@ describe("a rate limit is exact", () => {
     expect(await remainingAt(leader, { refund: 5 })).toBe(975);
     await takeSteadily(group, leader, 10, 10);
     expect(await remainingAt(leader)).toBe(965);
+  });
+
+  test.for<[string, Partial<LimitMutation>, number]>([
+    ["a refund", { cost: 0, refund: 5 }, 975],
+    ["a cost above the allowance", { cost: 200 }, 770],
+  ])("after %s times out, because its entry may still settle the allowance", async ([, late, remaining]) => {
+    const { group, leader } = await busy();
+    // The entry commits after its deadline, and the next requests arrive in between.
+    group.network.jitterMs = () => 100;
+    expect((await group.clock.until(ask(leader, late, 20))).status).toBe("unknown");
+    expect(await takeSteadily(group, leader, 5, 0)).toBe(5);
+    await group.clock.pass(2 * T.quiesceAfterMs);
+    expect(await remainingAt(leader)).toBe(remaining - 5);
   });
 
   test("as a token bucket, although most requests are answered from memory", async () => {
