@@ -1,6 +1,6 @@
 // What becomes of the old value if `getOrSet` cannot store the result of its refresh.
 
-import { expect, onTestFinished, test, vi } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { type GetOrSetOptions, Halo, type LoadContext, type StoreOptions } from "../../client/index.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
@@ -39,11 +39,13 @@ async function site({ deployment, time }: Cluster, isFresh = false) {
   };
 }
 
-/** A client whose PUTs are answered by `put`. */
-function clientWith({ deployment }: Cluster, put: (send: () => Promise<Response>) => Promise<Response> | Response) {
+type Intercept = (send: () => Promise<Response>) => Promise<Response> | Response;
+
+/** A client whose requests with `method` are answered by `intercept`. */
+function clientWith({ deployment }: Cluster, intercept: Intercept, method = "PUT") {
   const fetch = async (url: string, init: RequestInit) => {
     const send = () => deployment.fetch(url, init);
-    return await (init.method === "PUT" ? put(send) : send());
+    return await (init.method === method && url.endsWith("/v1/kv/k") ? intercept(send) : send());
   };
   return new Halo({ ...QUIET, url: ORIGIN, token: TOKEN, fetch });
 }
@@ -127,6 +129,37 @@ test.for<[string, (halo: Halo, time: Cluster["time"]) => Promise<unknown>, strin
     expect([filled.storeError?.slug, await kept()]).toEqual(["malformed-ttl", expected]);
   }),
 );
+
+// The removal is a HEAD that checks the value, and then a DELETE.
+describe.for<[string, Load, object]>([
+  ["Halo", () => LARGE, { value: LARGE, storeError: { slug: "value-too-large" } }],
+  ["setOptions", storedWith({ ttlMs: Number.NaN }), { value: "old" }],
+])("the removal of a stale value whose refresh %s has refused", ([, load, result]) => {
+  test.for<[string, (halo: Halo) => Promise<unknown>]>([
+    ["a fresh value", (halo) => halo.set("k", "written")],
+    ["a stale value", (halo) => halo.set("k", "written", LIFETIME).then(() => halo.purge({ keys: ["k"], soft: true }))],
+  ])("keeps %s that is written between its check and its delete", ([, write]) =>
+    withCluster(ONE, async (cluster) => {
+      const { halo, refresh, kept } = await site(cluster);
+      const client = clientWith(cluster, (send) => write(halo).then(send), "DELETE");
+      expect(await refresh(load, {}, client)).toMatchObject(result);
+      expect(await kept()).toBe("written");
+    }),
+  );
+
+  test.for(["HEAD", "DELETE"])("does not fail the call if its %s fails, and the next refresh repeats it", (method) =>
+    withCluster(ONE, async (cluster) => {
+      const { refresh, kept } = await site(cluster);
+      const client = clientWith(cluster, () => new Response(null, { status: 403 }), method);
+      expect(await refresh(load, {}, client)).toMatchObject(result);
+      expect(await kept()).toBe("old");
+      // A failed refresh delays the next one.
+      await cluster.time.pass(2_000);
+      await refresh(load);
+      expect(await kept()).toBeUndefined();
+    }),
+  );
+});
 
 test.for([
   ["keeps a value that is still fresh", 0, "old"],
