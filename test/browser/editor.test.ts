@@ -152,6 +152,55 @@ describe("the editor", () => {
   });
 });
 
+// Saving a permanent key takes a `get`, a `set`, and a `touch` that removes the namespace's TTL.
+describe("saving a permanent key", () => {
+  /** Changes the value from 1 to 12, and saves it. Returns the request with the operation `op`, which is held back. */
+  async function saveUntil(op: "set" | "touch", key: string): Promise<Route> {
+    await halo.set(key, 1);
+    await halo.touch(key, { persist: true });
+    await open(key);
+    await append("Value", "2");
+    const held = Promise.withResolvers<Route>();
+    await page.route("**/v1/batch", (route) =>
+      route.request().postDataJSON().operations[0].op === op ? held.resolve(route) : route.continue(),
+    );
+    await confirm("Save");
+    return await held.promise;
+  }
+
+  /** Waits for the editor's error or the message of success, and returns its text. */
+  const outcome = () => dialog().getByRole("alert").or(page.getByText("Key saved.")).textContent();
+
+  test.for([
+    ["set", /^The key was modified in the meantime/],
+    ["touch", /^Key saved/],
+  ] as const)("keeps the value and the lifetime that another client writes before its %s", async ([op, shown]) => {
+    const key = `raced-${op}`;
+    const request = await saveUntil(op, key);
+    await halo.set(key, "other", { ttlMs: HOUR_MS });
+    const written = await stored(key);
+    const reply = page.waitForResponse((response) => response.request() === request.request());
+    await request.continue();
+    await reply;
+    expect(await outcome()).toMatch(shown);
+    expect(await stored(key)).toEqual(written);
+  });
+
+  test("reports no success, but that the key may expire, if removing the namespace's TTL fails", async () => {
+    await (await saveUntil("touch", "expiring")).abort();
+    expect(await outcome()).toMatch(/^The key was saved, but it may expire at .*The outcome is unknown/);
+    expect(await stored("expiring")).toMatchObject({ value: { text: "12" }, expiresAt: expect.any(Number) });
+  });
+
+  test("reports no success if the key is gone before the namespace's TTL is removed", async () => {
+    const touch = await saveUntil("touch", "gone");
+    await halo.delete("gone");
+    await touch.continue();
+    expect(await outcome()).toMatch(/^The key was saved, but .*The key no longer exists/);
+    expect(await halo.get("gone")).toBeUndefined();
+  });
+});
+
 describe("an action", () => {
   /** Confirms the open dialog, and closes it. Returns its first request, which is held back. */
   async function confirmAndClose(action: string, path: string): Promise<Route> {
