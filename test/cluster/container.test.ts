@@ -10,6 +10,7 @@ import { text as textOf } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { text } from "../../client/index.ts";
 import { DISK_CHECK_MS, LOW_DISK_FILE } from "../../tools/container/disk-space.ts";
+import { tryLock } from "../../tools/local/lock.ts";
 import { startOrigin } from "../../tools/local/origin.ts";
 import { freePort, LOOPBACK } from "../../tools/local/ports.ts";
 import { clientOf, retryingFetch } from "./support/cluster.ts";
@@ -22,14 +23,17 @@ const port = await freePort();
 const cluster = { url: `http://${LOOPBACK}:${port}`, token: "token-of-the-container" };
 const halo = clientOf(cluster);
 let container: Command;
+/** The directory of the container that was started last. */
+let data: string;
 
 async function start(volume: string, variables: Readonly<Record<string, string>>): Promise<void> {
+  data = path.join(directory, volume);
   container = new Command(process.execPath, [path.join(directory, "main.js")], {
     ...variables,
     PORT: String(port),
     HALO_TOKEN: cluster.token,
     HALO_SHARDS: "1",
-    HALO_DATA: path.join(directory, volume),
+    HALO_DATA: data,
     XDG_CONFIG_HOME: directory,
     SSL_CERT_FILE: path.join(directory, "certificates.pem"),
   });
@@ -183,4 +187,21 @@ test("several homes keep their data across a restart, and the health check cover
 test("the Worker's own records reach the log", async () => {
   await start("second", { HALO_SLOW_MS: "1" });
   await container.untilOutput(/"event":"slow_request"/);
+});
+
+test("a container keeps its volume locked, and does not log `stopped`, until its last request has ended", async () => {
+  const state = () => {
+    const release = tryLock(data);
+    release?.();
+    return { isLocked: release === undefined, hasStopped: container.output.includes('"event":"stopped"') };
+  };
+  const finish = await beginUpload(cluster, "last");
+  container.pressCtrlC();
+  await container.untilOutput(/"event":"stopping"/);
+  // A successor that got the lock now would open the databases to which this upload still writes.
+  const whileDraining = state();
+  expect(await finish()).toBe(201);
+  expect(whileDraining).toEqual({ isLocked: true, hasStopped: false });
+  expect(await container.untilEnd()).toBe(0);
+  expect(state()).toEqual({ isLocked: false, hasStopped: true });
 });
