@@ -102,9 +102,12 @@ async function measure(streams: readonly Stream[], seconds: number): Promise<Fig
     loop.after(everySeconds * 1_000, () => {
       const key = random.pick(keys);
       requests++;
-      ask(edge, user, key, requests).then((status) => {
-        if (status !== "ok") failures.push(status);
-      });
+      ask(edge, user, key, requests).then(
+        (status) => {
+          if (status !== "ok") failures.push(status);
+        },
+        (error) => failures.push(String(error)),
+      );
       send({ everySeconds, ask });
     });
   };
@@ -134,10 +137,12 @@ async function measure(streams: readonly Stream[], seconds: number): Promise<Fig
 /** Lets virtual time go on until the request has ended. */
 async function untilDone(world: World, request: Promise<string>): Promise<void> {
   let isDone = false;
-  request.then(() => {
+  const end = () => {
     isDone = true;
-  });
+  };
+  request.then(end, end);
   while (!isDone) await world.loop.run(world.loop.nowMs + 1);
+  await request;
 }
 
 function difference<F extends Usage>(after: F, before: F): F {

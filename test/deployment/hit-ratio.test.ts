@@ -90,10 +90,12 @@ function withSite(setup: (typeof SETUPS)[number], work: (site: Site) => Promise<
     const awake = (async () => {
       for (; !isDone; await cluster.time.pass(3_000)) await wake();
     })();
-    await work(new Site(cluster, setup)).finally(() => {
+    try {
+      await work(new Site(cluster, setup));
+    } finally {
       isDone = true;
-      return awake;
-    });
+      await awake;
+    }
   });
 }
 

@@ -138,5 +138,9 @@ export class Reader {
 /** Ctrl-C lets a server leave the dev registry. */
 async function interrupt(command: Command): Promise<void> {
   if (!command.hasEnded) command.pressCtrlC();
-  await command.untilEnd().finally(() => command.dispose());
+  try {
+    await command.untilEnd();
+  } finally {
+    await command.dispose();
+  }
 }

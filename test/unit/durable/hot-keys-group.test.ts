@@ -23,10 +23,12 @@ async function hotGroup(requestsPerSecondMax?: number): Promise<ShardGroup> {
 
 /** Reads the key for a second, at ten times the rate that makes it hot. */
 async function heat(group: ShardGroup, host: Host, key: string): Promise<void> {
+  const reads = [];
   for (let at = 0; at < 10 * HOT; at++) {
     if (at % HOT === 0) await group.clock.pass(100);
-    host.read(key, "eventual");
+    reads.push(host.read(key, "eventual"));
   }
+  await group.clock.until(Promise.all(reads));
 }
 
 function increment(host: Host, key: string) {
