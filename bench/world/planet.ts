@@ -113,7 +113,7 @@ export class Planet {
     const sendNext = (stream: Stream): void => {
       this.#world.loop.after(this.#random.exponential(1_000 / stream.perSecond), () => {
         if (isOver) return;
-        this.ask(stream);
+        void this.ask(stream);
         sendNext(stream);
       });
     };
@@ -125,7 +125,10 @@ export class Planet {
     };
   }
 
-  /** Sends one request. Its latency is recorded when `run` has advanced virtual time to the reply. */
+  /**
+   * Sends one request. Its latency is recorded when `run` has advanced virtual time to the reply, so a caller does not
+   * wait for it. Only a bug makes it reject, and Node then ends the benchmark with that error.
+   */
   async ask({ kind, from }: Pick<Stream, "kind" | "from">): Promise<void> {
     const { keys } = this.#world;
     const startedMs = this.nowMs;

@@ -108,7 +108,7 @@ async function measureAll(planet: Planet, leader: Region): Promise<Measured> {
   for (const from of replicaRegions) {
     for (let read = 0; read < FIRST_READS; read++) {
       await planet.run(SILENT_SECONDS);
-      planet.ask({ kind: "eventual_get", from });
+      void planet.ask({ kind: "eventual_get", from });
     }
   }
   await planet.run(SILENT_SECONDS);

@@ -75,7 +75,9 @@ const random: Schedule = {
 /** Aborts when the user ends the command, so that the history is complete up to then. */
 function interruption(seed: number): AbortSignal {
   const asked = new AbortController();
-  untilAskedToEnd().then((name) => asked.abort(new UsageError(`ended by ${name} before the verdict; seed ${seed}`)));
+  void untilAskedToEnd().then((name) =>
+    asked.abort(new UsageError(`ended by ${name} before the verdict; seed ${seed}`)),
+  );
   return asked.signal;
 }
 

@@ -150,7 +150,7 @@ await runCommand(USAGE, async () => {
 
   const sandbox = fs.realpathSync(fs.mkdtempSync(path.join(tmpdir(), "halo-mutation-")));
   const runners = new Map(PROJECTS.map((project) => [project, new Runner(sandbox, project)]));
-  untilAskedToEnd().then(() => process.exit(1));
+  void untilAskedToEnd().then(() => process.exit(1));
   process.on("exit", () => {
     for (const runner of runners.values()) runner.stop();
     fs.rmSync(sandbox, { recursive: true, force: true, maxRetries: 5 });

@@ -63,7 +63,7 @@ export class Client {
       const silentMs = this.#world.clientsSilentUntilMs - loop.nowMs;
       // Looked at again and again: the silence may be broken.
       if (silentMs > 0) loop.after(Math.min(silentMs, SILENCE_STEP_MS), () => this.start());
-      else this.operate().then(() => this.start());
+      else void this.operate().then(() => this.start());
     });
   }
 

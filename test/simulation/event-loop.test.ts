@@ -19,6 +19,7 @@ describe("event loop", () => {
   it("lets every promise settle before the next event, however long the chain", async () => {
     const loop = new EventLoop();
     const seen: string[] = [];
+    // biome-ignore lint/nursery/noMisusedPromises: The loop must finish this chain without awaiting it.
     loop.at(1, async () => {
       for (let hop = 0; hop < 100; hop++) await undefined;
       seen.push(`chain at ${loop.nowMs}`);

@@ -65,7 +65,7 @@ export class Resharding {
 
   /** Wakes the sources and targets of unfinished moves, as the health check does. */
   goOn(): void {
-    if (!this.isSettled) this.#publisher.wakeSources(this.#importers);
+    if (!this.isSettled) void this.#publisher.wakeSources(this.#importers);
   }
 
   // --- changes that an operator asks for ---

@@ -259,7 +259,9 @@ class Call<T> {
     const { ifRetired } = this.#options;
     if (ifRetired === undefined) this.#sendBack(() => this.#fail(objectReset()));
     else {
-      Promise.resolve(ifRetired(to)).then((answer) => this.#sendBack(() => this.#settle(() => this.#resolve(answer))));
+      void Promise.resolve(ifRetired(to)).then((answer) =>
+        this.#sendBack(() => this.#settle(() => this.#resolve(answer))),
+      );
     }
   }
 

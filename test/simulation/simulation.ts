@@ -121,6 +121,7 @@ class SimulationRun {
   async run(): Promise<SimulationResult> {
     const errors: unknown[] = [];
     const collect = (error: unknown) => errors.push(error);
+    // Clients and other actors run without a caller that waits for them. Their rejections fail the seed.
     process.on("unhandledRejection", collect);
     await this.#phases().catch(collect);
     // Race: Node reports unhandled rejections only in a turn of its own event loop, which may come during the next seed.
@@ -328,7 +329,7 @@ class SimulationRun {
       for (const [shard, key] of firstKeys) {
         const name = `edge ${number} to shard ${shard}`;
         waiting.add(name);
-        probe(prober, name, key);
+        void probe(prober, name, key);
       }
     }
     await loop.run(deadlineMs);
@@ -429,7 +430,7 @@ class SimulationRun {
       await this.#workload.readAll();
       loop.stop();
     };
-    readAll();
+    void readAll();
     await loop.run(loop.nowMs + PROGRESS_MS_MAX);
   }
 }

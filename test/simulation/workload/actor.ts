@@ -56,7 +56,7 @@ export class Actor {
       if (this.isStopped) return;
       const silentMs = this.world.clientsSilentUntilMs - loop.nowMs;
       if (silentMs > 0) loop.after(Math.min(silentMs, SILENCE_STEP_MS), () => this.start(objects, thinkMs));
-      else this.#act(this.random.pick(objects)).then(() => this.start(objects, thinkMs));
+      else void this.#act(this.random.pick(objects)).then(() => this.start(objects, thinkMs));
     });
   }
 

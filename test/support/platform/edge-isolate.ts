@@ -148,6 +148,7 @@ export class Invocation implements Caller {
 
   waitFor<T>(reply: Promise<T>): Promise<T> {
     const delay = () => new Promise<void>((resolve) => this.isolate.ports.time.after(this.replyDelayMs, resolve));
+    // biome-ignore lint/nursery/noMisusedPromises: `finally` waits for the delay, which never rejects.
     return this.#scope.waitFor(this.replyDelayMs === 0 ? reply : reply.finally(delay));
   }
 

@@ -27,6 +27,7 @@ describe("a connection", () => {
   });
 
   it("sends the method, the target's and the request's headers, and the bytes of the body", async () => {
+    // biome-ignore lint/nursery/noMisusedPromises: Vitest fails the run if this handler rejects.
     const target = await httpServer(async (request, response) => {
       const body = Buffer.concat(await request.toArray());
       response.end(

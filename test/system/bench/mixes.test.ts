@@ -89,6 +89,7 @@ describe("a mix", () => {
   async function storing({ refused = [] as readonly number[] } = {}) {
     const stored = new Map<string, string>();
     let batches = 0;
+    // biome-ignore lint/nursery/noMisusedPromises: Vitest fails the run if this handler rejects.
     const target = await httpServer(async (request, response) => {
       const { operations } = JSON.parse(Buffer.concat(await request.toArray()).toString()) as {
         operations: Operations;

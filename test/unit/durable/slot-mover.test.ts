@@ -309,7 +309,8 @@ describe("a leader that is to give a slot away", () => {
     elsewhere.onStep = (step) => {
       if (step !== "seal") return;
       writes.push(leader.put(other, "late", { epoch: 1 }));
-      Promise.resolve(leader.read(key, "strong", { epoch: 1 })).then((reply) => {
+      // The test does not wait for this read, because it must have ended before the write does.
+      void Promise.resolve(leader.read(key, "strong", { epoch: 1 })).then((reply) => {
         read = textIn(reply) ?? "";
       });
     };

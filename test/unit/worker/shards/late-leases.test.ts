@@ -19,7 +19,7 @@ function delayedCall() {
   const [released, kept] = [[] as number[], [] as Promise<unknown>[]];
   const context = { now: clock.now, background: (work: Promise<unknown>) => void kept.push(work) };
   const call = new LateLeases(context, "own", async (token) => void released.push(token));
-  call.watch(first.promise);
+  void call.watch(first.promise);
   return { clock, first, call, released, kept };
 }
 

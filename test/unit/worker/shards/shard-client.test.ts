@@ -43,10 +43,10 @@ function setUp(options: Partial<ShardClientOptions> = {}, topology?: Topology) {
   return { ...world, client: createShardClient({ ...world, options }) };
 }
 
-/** The state of a call, without waiting for it. */
+/** The state of a call, without waiting for it. Vitest fails the run if the call rejects. */
 function track<T>(promise: Promise<T>): { result: T | undefined } {
   const tracked: { result: T | undefined } = { result: undefined };
-  promise.then((result) => {
+  void promise.then((result) => {
     tracked.result = result;
   });
   return tracked;
