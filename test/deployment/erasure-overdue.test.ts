@@ -5,6 +5,7 @@ import type { Check } from "../../cli/doctor/check.ts";
 import { op } from "../../client/index.ts";
 import { unpack } from "../../durable/wire/codec.ts";
 import type { StepRequest } from "../../durable/wire/transaction-step.ts";
+import { readReplicaIn } from "../../routing/topology/read-replicas.ts";
 import { IS_FULL_EFFORT } from "../support/effort.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { damage } from "../support/platform/damage.ts";
@@ -182,6 +183,42 @@ test("a former replica is overdue in time if it was replaced before a health che
     expect(await erasure(cluster)).toMatchObject(PASSES);
     await passDays(cluster, 2);
     expect(await erasure(cluster)).toMatchObject(warning(/r1/));
+  }));
+
+test.for([
+  ["before the voters have compacted", 6, "before"],
+  ["after the voters have compacted", 11, "before"],
+  ["while it still answers", 6, "after"],
+] as const)("a silent standby is overdue in time if its shard is removed %s", ([, days, stops]) =>
+  withCluster({ ...THREE, HALO_SHARDS: "2" }, async (cluster) => {
+    const { deployment, halo, operator, time } = cluster;
+    const keys = [..."abcdefgh"];
+    await halo.setMany(keys.map((key) => [key, 1]));
+    await passDays(cluster, 22);
+    for (const key of keys) await halo.delete(key);
+    const { name } = readReplicaIn("enam", { cluster: "halo", shard: 1 });
+    await time.pass(120_000);
+    // At first, only the health check's calls fail, because the leader would retry its sync every minute for days.
+    if (stops === "before") deployment.onCall = ({ method, to }) => method === "compact" && to === name && lost();
+    await passDays(cluster, days);
+    if (stops === "before") operator.object(name).stop();
+    deployment.deploy({ HALO_SHARDS: "1" });
+    for (let run = 0; run < 3; run++) await deployment.cron().then(() => time.pass(600_000));
+    expect((await operator.admin.cluster()).shards).toHaveLength(1);
+    if (stops === "after") operator.object(name).stop();
+    await passDays(cluster, 12 - days);
+    expect(await erasure(cluster)).toMatchObject(PASSES);
+    await passDays(cluster, 2);
+    expect(await erasure(cluster)).toMatchObject(warning(new RegExp(`^shard 1 .*${name}`)));
+  }),
+);
+
+test("the standby of a removed shard is never overdue if it answers", () =>
+  withCluster({ ...THREE, HALO_SHARDS: "2" }, async (cluster) => {
+    await storeAndDelete(cluster);
+    await passDays(cluster, 6);
+    cluster.deployment.deploy({ HALO_SHARDS: "1" });
+    await passDays(cluster, 16, async () => expect(await erasure(cluster)).toMatchObject(PASSES));
   }));
 
 test("a former replica that cannot be wiped is named", () =>

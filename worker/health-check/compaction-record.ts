@@ -16,7 +16,7 @@ import {
 import type { HealthView } from "../../durable/wire/health-protocol.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import { quorumSize } from "../../routing/topology/quorum.ts";
-import { isReadReplica } from "../../routing/topology/read-replicas.ts";
+import { isOfIncarnation, isReadReplica } from "../../routing/topology/read-replicas.ts";
 import { parseReplicaName, replicaName } from "../../routing/topology/replica-name.ts";
 import { isResizing } from "../../routing/topology/resize.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
@@ -54,7 +54,8 @@ export function updatedRecord(
     const examined = statuses.find((one) => one.shard.shard === shard);
     return (examined && updatedShard(examined, entryOf(shard), times)) ?? entryOf(shard) ?? [];
   });
-  const waiting = retiredObjects(topology).map(({ shard, name }) => {
+  const retired = [...retiredObjects(topology), ...standbysOfRemovedShards(topology, health.standbys ?? [])];
+  const waiting = retired.map(({ shard, name }) => {
     const known = unwiped.find((object) => object.name === name);
     // A shard that was removed cannot report its last imports.
     const current = updated.find((entry) => entry.shard === shard);
@@ -63,7 +64,7 @@ export function updatedRecord(
   });
   return {
     shards: updated,
-    unwiped: [...waiting, ...unwiped.filter(({ name }) => isStandbyName(name))],
+    unwiped: [...waiting, ...unwiped.filter((object) => isStandbyName(object.name) && !waiting.includes(object))],
     importsSinceMs: nextImportsSinceMs(topology, updated) ?? importsSinceMs,
   };
 }
@@ -80,7 +81,10 @@ function nextImportsSinceMs(topology: Topology, shards: readonly ShardCompaction
   return isResizing(topology) || times.length < topology.shards.length ? undefined : Math.min(...times);
 }
 
-/** Keeps those former standbys in the record that have not answered their last call. `former` lists all of them. */
+/**
+ * Keeps those former standbys in the record that have not answered their last call. One that answers may go on as a read
+ * replica, unless its shard was removed. In that case, it stays until it is empty. `former` lists all of them.
+ */
 export function withFormerStandbys(
   record: CompactionRecord,
   former: readonly FormerStandby[],
@@ -88,8 +92,8 @@ export function withFormerStandbys(
 ): CompactionRecord {
   const silent = former.flatMap(({ shard, name, call }): UnwipedObject | [] => {
     const known = record.unwiped.find((object) => object.name === name);
-    if (call !== "failed") return call === "skipped" ? (known ?? []) : [];
     const entry = record.shards.find((one) => one.shard === shard);
+    if (call !== "failed") return call === "skipped" || entry === undefined ? (known ?? []) : [];
     return known ?? { shard, name, sinceMs: oldestMs(entry, nowMs) };
   });
   return { ...record, unwiped: [...record.unwiped.filter(({ name }) => !isStandbyName(name)), ...silent] };
@@ -169,6 +173,15 @@ function retiredObjects({ cluster, retired = [], shards }: Topology) {
   return [...retired, ...shards.map(({ shard, former = [] }) => ({ shard, replicas: former }))].flatMap(
     ({ shard, replicas }) => replicas.map((placed) => ({ shard, name: replicaName({ cluster, shard, ...placed }) })),
   );
+}
+
+/** Returns those of the Directory's `standbys` whose shard no longer exists. The standbys of a lost home do not count. */
+function standbysOfRemovedShards(topology: Topology, standbys: readonly string[]) {
+  return standbys.flatMap((name) => {
+    const identity = parseReplicaName(name);
+    if (identity === undefined || !isOfIncarnation(identity, topology)) return [];
+    return topology.shards.some(({ shard }) => shard === identity.shard) ? [] : [{ shard: identity.shard, name }];
+  });
 }
 
 /** The time of the oldest removed data that any copy of the shard may hold, including any removal after its last report. */

@@ -161,7 +161,8 @@ test.for<[string, Partial<CompactionStatus> | null]>([
 
 test("a former standby is in the record from its first failed call until it answers, or is the standby again", () => {
   const standby = { shard: 0, name: readReplicaIn("enam", { cluster: "halo", shard: 0 }).name };
-  const silent = withFormerStandbys({ shards: [], unwiped: [] }, [{ ...standby, call: "failed" }], 5);
+  const shards = [{ shard: 0, index: 0, pending: [] }];
+  const silent = withFormerStandbys({ shards, unwiped: [] }, [{ ...standby, call: "failed" }], 5);
   const after = (...calls: ("answered" | "failed" | "skipped")[]) =>
     withFormerStandbys(
       silent,
