@@ -20,6 +20,7 @@ import type { PluginOptions } from "typedoc-plugin-markdown";
 import { ENTRY_POINTS } from "../../../tools/scripts/entry-points.ts";
 import type { Page, Section } from "./page.ts";
 import { ROOT } from "./places.ts";
+import { defineUnexportedTypes, spellOutArguments, undefinedTypes } from "./signatures.ts";
 
 const FOLDER = "docs/reference";
 const CLIENT = "halo-cache";
@@ -75,7 +76,11 @@ async function generate(): Promise<readonly Page[]> {
   try {
     const app = await Application.bootstrapWithPlugins({ ...OPTIONS, out });
     app.converter.on(Converter.EVENT_CREATE_DECLARATION, nameAsImported);
-    app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
+    app.converter.on(Converter.EVENT_RESOLVE_BEGIN, (context) => {
+      const { project } = context;
+      removeImplementationDetails(project);
+      spellOutArguments(project);
+      defineUnexportedTypes(context);
       splitClient(project);
       for (const { comment } of Object.values(project.reflections)) if (comment) listErrors(comment, project);
     });
@@ -84,6 +89,9 @@ async function generate(): Promise<readonly Page[]> {
     const project = await app.convert();
     if (project !== undefined) await app.generateOutputs(project);
     if (project === undefined || app.logger.hasErrors()) throw new Error("TypeDoc failed. Its errors are above.");
+    const missing = undefinedTypes(project);
+    if (missing.length > 0)
+      throw new Error(`The reference names types that it does not define:\n${missing.join("\n")}`);
     return globSync("**/*.md", { cwd: out })
       .filter((file) => file !== "README.md")
       .map((file) => ({
@@ -103,6 +111,17 @@ function nameAsImported(context: Context, reflection: DeclarationReflection): vo
 
 const isError = (reflection?: Reflection) =>
   reflection?.kindOf(ReflectionKind.Class) && reflection.name.endsWith("Error");
+
+/**
+ * Removes the constructors of errors, because applications only catch errors. Also removes each initial value of a
+ * constant that is only a name, because the site does not define that name.
+ */
+function removeImplementationDetails(project: ProjectReflection): void {
+  for (const member of project.getReflectionsByKind(ReflectionKind.Constructor))
+    if (isError(member.parent)) project.removeReflection(member);
+  for (const constant of project.getReflectionsByKind(ReflectionKind.Variable) as DeclarationReflection[])
+    if (/^[a-z]\w*$/i.test(constant.defaultValue ?? "")) constant.defaultValue = undefined;
+}
 
 /** The client has too many exports for one page, so its errors and its types get a page each. */
 function splitClient(project: ProjectReflection): void {
@@ -141,14 +160,12 @@ function listErrors(comment: Comment, project: ProjectReflection): void {
 
 /**
  * Removes inherited members, so that a method is described only in the class that declares it. An interface keeps its
- * inherited properties, so that its table has all options. Also removes the constructors of errors, because
- * applications only catch errors.
+ * inherited properties, so that its table has all options.
  */
 function removeRepetitions(project: ProjectReflection): void {
   for (const member of project.getReflectionsByKind(ReflectionKind.ClassMember) as DeclarationReflection[]) {
     const isOption = member.kindOf(ReflectionKind.Property) && member.parent?.kindOf(ReflectionKind.Interface);
-    const makesError = member.kindOf(ReflectionKind.Constructor) && isError(member.parent);
-    if ((member.flags.isInherited && !isOption) || makesError) project.removeReflection(member);
+    if (member.flags.isInherited && !isOption) project.removeReflection(member);
   }
   // TypeDoc gives a type without a docstring the docstring of its base type. Removes that copy, which describes the
   // wrong type.
