@@ -112,7 +112,7 @@ const SECTIONS: readonly Section[] = [
   },
   {
     title: "Replication",
-    text: "You rarely need to change these times. [How Halo works](../understand/architecture.md) explains leader leases and quiescence.",
+    text: "You rarely need to change these times. [How Halo works](../understand/architecture.md) explains leader leases and quiescence.\n\nA long `HALO_QUIESCE_MS` costs calls. With a minute, a dead follower of an idle shard causes about 2,300 calls instead of two.",
     names: ["HALO_LEASE_MS", "HALO_QUIESCE_MS"],
   },
   {
