@@ -89,8 +89,8 @@ function readmeTable({ realistic }: Comparison): string {
       median("Median write, at the same rate", "busy", "put"),
       price("Price of a million requests at that rate, without the Worker", "busy"),
       median("Median strong read, at one request in 200 seconds", "cold", "get"),
-      price("Price of a million requests at that rate, without the Worker", "cold"),
-      row("Price of a month at that rate", (store) => {
+      price("Price of a million requests at that low rate, without the Worker", "cold"),
+      row("Price of a month at that low rate", (store) => {
         const perMillion = realistic.cold[store].dollars_per_million;
         return `$${monthlyDollars("cold", perMillion).toFixed(2)}`;
       }),

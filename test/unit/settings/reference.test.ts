@@ -17,5 +17,9 @@ test("docs/operate/settings.md is up to date: `npm run generate` writes it", () 
 
 test("the descriptions in package.json are up to date: `npm run generate` writes them", () => {
   const { bindings } = JSON.parse(read("package.json")).cloudflare;
-  expect(bindings).toEqual(bindingDescriptions(["HALO_TOKEN", ...Object.keys(readWorkerConfig().vars)]));
+  // The file may have further variables, because `init` adds some if a reader of the README runs it in this clone.
+  expect(["HALO_TOKEN", ...Object.keys(readWorkerConfig().vars)]).toEqual(
+    expect.arrayContaining(Object.keys(bindings)),
+  );
+  expect(bindings).toEqual(bindingDescriptions(["HALO_TOKEN", ...Object.keys(bindings)]));
 });
