@@ -134,8 +134,9 @@ describe("a batch", () => {
     await limited([set("a", "x".repeat(60)), set("b", "y".repeat(60)), set("c", "", { metadata: "m".repeat(60) })]);
     expect(await limited([get("c"), get("c")])).toMatchObject({ items: [{ kind: "entry" }, { kind: "left_out" }] });
     const take = (key: string) => ({ slot: slotOf(key), key, kind: "delete", returnPrevious: true }) as const;
-    expect(await limited([take("a"), take("b")])).toMatchObject({
-      items: [{ outcome: { kind: "deleted" } }, { kind: "not_done" }],
+    // A later write of the refused key is refused too, so that a retry keeps their order.
+    expect(await limited([take("a"), take("b"), set("b", "later"), set("d", "other")])).toMatchObject({
+      items: [{ outcome: { kind: "deleted" } }, { kind: "not_done" }, { kind: "not_done" }, { kind: "outcome" }],
     });
     expect(await limited([take("b")])).toMatchObject({ items: [{ outcome: { existed: true } }] });
   });

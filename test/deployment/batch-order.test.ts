@@ -1,0 +1,58 @@
+// The writes of one key take effect in the order of their batch, also if a shard refuses some, and the client repeats them.
+
+import { expect, test } from "vitest";
+import { Halo, op, text } from "../../client/index.ts";
+import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
+import { withCluster } from "../support/platform/fixture.ts";
+
+const VALUE = "x".repeat(100_000);
+
+function withQuota(evict: boolean) {
+  const namespaces = { small: { quotaBytesPerShard: 2_000_000, evict } };
+  return { HALO_SHARDS: "1", HALO_STANDBY: "off", HALO_NAMESPACES: JSON.stringify(namespaces) };
+}
+
+/** Writes until the namespace evicts or refuses values. */
+async function fill(halo: Halo): Promise<void> {
+  for (let at = 0; at < 30; at++) await Promise.allSettled([halo.set(`filler${at}`, VALUE, text)]);
+}
+
+test("race: a delete does not overtake a write of its key that waits for eviction", () =>
+  withCluster(withQuota(true), async (cluster) => {
+    const halo = cluster.halo.namespace("small");
+    await fill(halo);
+    const keys = Array.from({ length: 24 }, (_, at) => `k${at}`);
+    const results = await Promise.all(
+      keys.map((key) => halo.batch([op.set(key, VALUE + VALUE, text), op.delete(key)])),
+    );
+    expect(results.map(([, existed]) => existed)).toEqual(keys.map(() => true));
+    expect(await halo.count({ prefix: "k" })).toBe(0);
+  }));
+
+test("race: a write that found no space does not replace a later one of its key after a lost reply", () =>
+  withCluster(withQuota(false), async ({ deployment, halo }) => {
+    const other = halo.namespace("small");
+    await fill(other);
+    let requests = 0;
+    async function fetch(url: string, init: RequestInit): Promise<Response> {
+      const response = await deployment.fetch(url, init);
+      if (++requests > 1) return response;
+      await other.batch([op.delete("filler0"), op.delete("filler1"), op.delete("filler2")]);
+      throw new TypeError("socket hang up");
+    }
+    const client = new Halo({ url: ORIGIN, token: TOKEN, namespace: "small", fetch });
+    await client.batch([op.set("k", VALUE + VALUE, text), op.delete("k")]);
+    expect([requests, await other.count({ prefix: "k" })]).toEqual([2, 0]);
+  }));
+
+test("in a full namespace, a batch still deletes the key that it cannot write, and other keys", () =>
+  withCluster(withQuota(false), async (cluster) => {
+    const halo = cluster.halo.namespace("small");
+    await fill(halo);
+    const write = op.set("filler0", VALUE.repeat(5), text);
+    const { results } = await halo
+      .batch([write, write, op.delete("filler0"), op.delete("filler1")])
+      .catch((error) => error);
+    const full = { ok: false, error: { status: 507 } };
+    expect(results).toMatchObject([full, full, { value: true }, { value: true }]);
+  }));
