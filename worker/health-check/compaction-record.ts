@@ -93,8 +93,9 @@ export function withFormerStandbys(
   const silent = former.flatMap(({ shard, name, call }): UnwipedObject | [] => {
     const known = record.unwiped.find((object) => object.name === name);
     const entry = record.shards.find((one) => one.shard === shard);
-    if (call !== "failed") return call === "skipped" || entry === undefined ? (known ?? []) : [];
-    return known ?? { shard, name, sinceMs: oldestMs(entry, nowMs) };
+    if (call === "failed") return known ?? { shard, name, sinceMs: oldestMs(entry, nowMs) };
+    const isDone = call === "empty" || (call === "answered" && entry !== undefined);
+    return isDone ? [] : (known ?? []);
   });
   return { ...record, unwiped: [...record.unwiped.filter(({ name }) => !isStandbyName(name)), ...silent] };
 }

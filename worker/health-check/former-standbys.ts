@@ -29,7 +29,7 @@ export interface FormerStandby {
   readonly shard: number;
   readonly name: string;
   /** What has become of this health check's call to the object. */
-  readonly call: "answered" | "failed" | "skipped";
+  readonly call: "answered" | "empty" | "failed" | "skipped";
 }
 
 export async function expireFormerStandbys(
@@ -58,7 +58,8 @@ export async function expireFormerStandbys(
   if (added.length + removed.length > 0) await ports.updateStandbys(added, removed);
   return former.map((one) => {
     const at = chosen.indexOf(one);
-    const call = areEmpty[at] === undefined ? "failed" : "answered";
+    const answer = areEmpty[at] ? "empty" : "answered";
+    const call = areEmpty[at] === undefined ? "failed" : answer;
     return { shard: one.shard, name: one.name, call: at === -1 ? "skipped" : call };
   });
 }

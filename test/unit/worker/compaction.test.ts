@@ -173,6 +173,13 @@ test("a former standby is in the record from its first failed call until it answ
   expect([after("answered"), after()]).toEqual([[], []]);
 });
 
+test("the standby of a removed shard stays in the record, with its time, until it answers that it is empty", () => {
+  const standby = { shard: 1, name: readReplicaIn("enam", { cluster: "halo", shard: 1 }).name };
+  const record = { shards: [], unwiped: [{ ...standby, sinceMs: 5 }] };
+  const after = (call: "answered" | "empty") => withFormerStandbys(record, [{ ...standby, call }], 9).unwiped;
+  expect([after("answered"), after("empty")]).toEqual([record.unwiped, []]);
+});
+
 describe("a shard that has imported a slot", () => {
   /** Runs one examination for each list of reports, a day apart. A shard without a report does not answer. */
   function garbageTimesAfter(...runs: [epoch: number, ...reports: (Partial<CompactionStatus> | undefined)[]][]) {
