@@ -21,10 +21,11 @@ let app: EdgeApp | undefined;
  */
 export class HaloAdmin extends WorkerEntrypoint<object> {
   /** Answers a request of the command line. A failure is a response with a problem document. */
-  override async fetch({ url, method, headers, body, signal }: Request): Promise<Response> {
+  override async fetch(request: Request): Promise<Response> {
     app ??= createApp(ROUTES);
+    const { url, method, headers, body, signal } = request;
     // Copies the request to drop its `cf`, which describes the operator's machine and not a visitor.
-    const request = new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit);
-    return await serve(app, fromBinding(request), this.env, this.ctx);
+    const copy = new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit);
+    return await serve(app, fromBinding(copy), this.env, this.ctx);
   }
 }

@@ -14,7 +14,7 @@ const FROZEN = {
   "test/deployment/golden/format-4.json.br": "9bba42f62998fa107a120d6a57dd1d7c6811242861cfdeee8469673fb4578b1f",
   "test/deployment/golden/format-4.measured.json": "a5c8c9a201d794e82300938fc7387ebcd08fbc8ef7e780cba940e9ed82b992dd",
   // Remove this line after the release of 0.1.0. From then on, the compatibility policy allows additions.
-  "api-report.txt": "2e9b76dd5b9b8cf4c565b9e14b84ec9567fa6fb86f6cbdcef52f1f8ca15a9d68",
+  "api-report.txt": "7ca2f0331eaee0e651e38fca6525c5ad3251d79c95bd30821ebc2a4cb194ed37",
 };
 
 test.each(Object.entries(FROZEN))("%s is frozen", (file, hash) => {
