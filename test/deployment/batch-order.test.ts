@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { Halo, op, text } from "../../client/index.ts";
 import { ORIGIN, TOKEN } from "../support/platform/deployment.ts";
-import { withCluster } from "../support/platform/fixture.ts";
+import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const VALUE = "x".repeat(100_000);
 
@@ -29,20 +29,34 @@ test("race: a delete does not overtake a write of its key that waits for evictio
     expect(await halo.count({ prefix: "k" })).toBe(0);
   }));
 
+/** Returns a client that loses its first reply, and runs `meanwhile` before its retry. */
+function losingFirstReply({ deployment }: Cluster, meanwhile?: () => Promise<unknown>): Halo {
+  let requests = 0;
+  async function fetch(url: string, init: RequestInit): Promise<Response> {
+    const response = await deployment.fetch(url, init);
+    if (++requests > 1) return response;
+    await meanwhile?.();
+    throw new TypeError("socket hang up");
+  }
+  return new Halo({ url: ORIGIN, token: TOKEN, namespace: "small", fetch });
+}
+
 test("race: a write that found no space does not replace a later one of its key after a lost reply", () =>
-  withCluster(withQuota(false), async ({ deployment, halo }) => {
-    const other = halo.namespace("small");
+  withCluster(withQuota(false), async (cluster) => {
+    const other = cluster.halo.namespace("small");
     await fill(other);
-    let requests = 0;
-    async function fetch(url: string, init: RequestInit): Promise<Response> {
-      const response = await deployment.fetch(url, init);
-      if (++requests > 1) return response;
-      await other.batch([op.delete("filler0"), op.delete("filler1"), op.delete("filler2")]);
-      throw new TypeError("socket hang up");
-    }
-    const client = new Halo({ url: ORIGIN, token: TOKEN, namespace: "small", fetch });
-    await client.batch([op.set("k", VALUE + VALUE, text), op.delete("k")]);
-    expect([requests, await other.count({ prefix: "k" })]).toEqual([2, 0]);
+    const makeSpace = () => other.batch([op.delete("filler0"), op.delete("filler1"), op.delete("filler2")]);
+    await losingFirstReply(cluster, makeSpace).batch([op.set("k", VALUE + VALUE, text), op.delete("k")]);
+    expect(await other.count({ prefix: "k" })).toBe(0);
+  }));
+
+test("race: an append that was too large does not follow a later write of its key after a lost reply", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_NAMESPACES: '{"small":{"maxValueBytes":1024}}' }, async (cluster) => {
+    const other = cluster.halo.namespace("small");
+    await other.set("k", "x".repeat(1_020), text);
+    const batch = losingFirstReply(cluster).batch([op.append("k", "too long"), op.set("k", "last", text)]);
+    await expect(batch).rejects.toMatchObject({ results: [{ error: { status: 413 } }, { ok: true }] });
+    expect(await other.get("k", text)).toBe("last");
   }));
 
 test("in a full namespace, a batch still deletes the key that it cannot write, and other keys", () =>
