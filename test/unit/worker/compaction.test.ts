@@ -14,6 +14,7 @@ import { parseReplicaName } from "../../../routing/topology/replica-name.ts";
 import { type ReplicaView, TopologyView } from "../../../routing/topology/topology-view.ts";
 import { compactShards } from "../../../worker/health-check/compaction.ts";
 import { updatedRecord, withFormerStandbys } from "../../../worker/health-check/compaction-record.ts";
+import { expireFormerStandbys } from "../../../worker/health-check/former-standbys.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -173,11 +174,14 @@ test("a former standby is in the record from its first failed call until it answ
   expect([after("answered"), after()]).toEqual([[], []]);
 });
 
-test("the standby of a removed shard stays in the record, with its time, until it answers that it is empty", () => {
+test("the standby of a removed shard stays in the record, with its time, until it answers that it is empty", async () => {
   const standby = { shard: 1, name: readReplicaIn("enam", { cluster: "halo", shard: 1 }).name };
   const record = { shards: [], unwiped: [{ ...standby, sinceMs: 5 }] };
-  const after = (call: "answered" | "empty") => withFormerStandbys(record, [{ ...standby, call }], 9).unwiped;
-  expect([after("answered"), after("empty")]).toEqual([record.unwiped, []]);
+  async function after(isEmpty: boolean) {
+    const ports = { now: () => 9, expireStandby: async () => isEmpty, updateStandbys: async () => undefined };
+    return withFormerStandbys(record, await expireFormerStandbys(ports, {}, topology, [standby.name]), 9).unwiped;
+  }
+  expect([await after(false), await after(true)]).toEqual([record.unwiped, []]);
 });
 
 describe("a shard that has imported a slot", () => {
