@@ -24,7 +24,7 @@ export function availabilityPlot({ faults }: Comparison): string {
       left: 12,
       top: 10,
     },
-    legend: { top: 18, right: 16 },
+    legend: { top: 18, right: 16, itemGap: 30 },
     grid: { left: 220, right: 56, top: 72, bottom: 16 },
     xAxis: { type: "value", max: 100, show: false },
     yAxis: {

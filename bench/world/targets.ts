@@ -23,7 +23,13 @@ const MARGIN_MS = 4;
 
 export const TARGETS: readonly Target[] = [
   target("home_strong_get", "home: strong GET", { most: CALL_MS + MARGIN_MS }, "ms"),
-  target("home_put", "home: PUT", { most: CALL_MS + COMMIT_MS + MARGIN_MS }, "ms"),
+  target(
+    "home_put",
+    "home: PUT",
+    { most: CALL_MS + COMMIT_MS + MARGIN_MS },
+    "ms",
+    "The target lies within the noise: twelve other seeds gave 39.5 to 40.6 ms, and 39.5 to 40.9 ms on commit 60ba31d7.",
+  ),
   target("near_get", "near a replica: weaker GETs", { most: CALL_MS + MARGIN_MS }, "ms"),
   figure("near_first_get", "near a replica: first GET, overhead", "ms"),
   target("far_strong_get", "remote: strong GET, overhead", { most: MARGIN_MS }, "ms"),
@@ -36,7 +42,13 @@ export const TARGETS: readonly Target[] = [
     "It was 249 ms with two durable writes fewer: a candidate now stores its vote before it asks for others, " +
       "and a term begins with an empty entry.",
   ),
-  target("elections", `elections/hour, ${HOUR_JITTER_MS} ms jitter`, { most: 0 }, ""),
+  target(
+    "elections",
+    `elections/hour, ${HOUR_JITTER_MS} ms jitter`,
+    { most: 0 },
+    "",
+    "Twelve other seeds had no election.",
+  ),
   figure("calls_per_read", "remote: replication calls per read", ""),
   figure("unread_calls", "region without readers: calls/minute", ""),
 ];
