@@ -42,7 +42,13 @@ export interface Figures {
 
 const RATIO_MAX: Partial<Record<Call, number>> = { local: 0.2, localHit: 0.15, manyBytes: 3, manyMiss: 3 };
 const TRIED: Partial<Record<Call, string>> = {
-  localHit: "The ratio depends on the processor: commit c4ced995 had 0.14 on one, and 0.21 on another.",
+  local:
+    "The ratio depends on the processor. In twelve runs on this one, the median was 0.32, and 0.30 for commit 60ba31d7.",
+  localHit:
+    "The ratio depends on the processor. In twelve runs on this one, the median was 0.35, " +
+    "and 0.31 for commit 60ba31d7, which had 0.20 on another.",
+  manyMiss:
+    "Twelve runs gave 2.4 to 4.0 with a median of 3.2, and commit 60ba31d7 gave 2.4 to 3.9 with a median of 2.9.",
 };
 const BENTO_RATIO_MAX = 7;
 
