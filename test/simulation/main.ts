@@ -5,6 +5,7 @@
 // --fault outbound                          leaves out the storm, and gives one replica this fault; others: replica-faults.ts
 // Both print what they did; a search also prints how often every fault and every rare path has occurred (coverage.ts).
 // Exit status 0 only if no seed broke a promise, and if a full search has left no row of that table at zero.
+// Before it fails for such a row, it searches further seeds for it (rare-rows.ts).
 
 import { execFileSync } from "node:child_process";
 import { randomInt } from "node:crypto";
@@ -13,6 +14,7 @@ import { parseArgs } from "node:util";
 import { coverageGaps, coverageTable, FULL_SEARCH_RUNS } from "./coverage.ts";
 import { PHASE_FAULT_KINDS } from "./faulty-replica.ts";
 import { DEFAULT_PLATFORM, platformOf } from "./platform-worlds.ts";
+import { searchMissingRows } from "./rare-rows.ts";
 import { search, seedsFrom } from "./search.ts";
 import type { SeedReport } from "./search-worker.ts";
 import { type SimulationResult, simulate } from "./simulation.ts";
@@ -115,10 +117,10 @@ async function searchSeeds(runs: number, jobs: number, firstSeed: number): Promi
       `${speed.toFixed(0)} group-seconds per second and thread, ${cpuSpeed.toFixed(0)} per second of processor time, ` +
       `${speedOfThree.toFixed(0)} in worlds of one group of three`,
   );
-  const uncovered =
-    workload === undefined && fault === undefined && platform !== null
-      ? coverageGaps(reports.map(({ counts }) => counts))
-      : [];
+  const isMixed = workload === undefined && fault === undefined && platform !== null;
+  const further = isMixed ? await fillGaps(reports, jobs, firstSeed + runs) : [];
+  failed.push(...further.filter(({ violations }) => violations.length > 0));
+  const uncovered = isMixed ? coverageGaps([...reports, ...further].map(({ counts }) => counts)) : [];
   if (uncovered.length > 0) console.log(`FAILED: no run has covered: ${uncovered.join("; ")}`);
   return {
     runs: reports.length,
@@ -129,6 +131,24 @@ async function searchSeeds(runs: number, jobs: number, firstSeed: number): Promi
     wall_seconds: wallSeconds,
     trace_hash: combinedHash(reports.map(({ traceHash }) => traceHash)),
   };
+}
+
+/** Searches further seeds for the rows that a full search has left at zero, and prints their violations. */
+async function fillGaps(
+  reports: readonly SeedReport[],
+  jobs: number,
+  firstSeed: number,
+): Promise<readonly SeedReport[]> {
+  const covered = reports.map(({ counts }) => counts);
+  const gaps = coverageGaps(covered);
+  if (gaps.length === 0) return [];
+  const further = await searchMissingRows(covered, { firstSeed, jobs, platform });
+  console.log(`${further.length} further runs have searched for: ${gaps.join("; ")}`);
+  for (const { seed, workload, violations } of further) {
+    const name = workload === undefined ? `seed ${seed}` : `seed ${seed} with --workload ${workload}`;
+    for (const { checker, message } of violations) console.log(`FAILED: ${name}: ${checker}: ${message}`);
+  }
+  return further;
 }
 
 function checkersOf(seed: number, violations: SeedReport["violations"]): Figures["violations"] {

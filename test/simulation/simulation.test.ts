@@ -8,6 +8,7 @@ import { IS_FULL_EFFORT, scaled, sweep } from "../support/effort.ts";
 import { COUNTED, type Counted, coverageGaps, coverageTable, FULL_SEARCH_RUNS } from "./coverage.ts";
 import { PHASE_FAULT_KINDS, type PhaseFaultKind } from "./faulty-replica.ts";
 import { IDEAL_PLATFORM, platformOf } from "./platform-worlds.ts";
+import { searchMissingRows } from "./rare-rows.ts";
 import { search, seedsFrom } from "./search.ts";
 import type { SeedReport } from "./search-worker.ts";
 import seeds from "./seeds.json" with { type: "json" };
@@ -20,31 +21,6 @@ const JOBS = IS_FULL_EFFORT ? availableParallelism() : 1;
 const BATCH = seedsFrom(1, scaled(IS_FULL_EFFORT ? 250 : 100));
 /** Runs without a storm, for each kind of faulty replica. Each takes about a tenth of a second. */
 const FAULT_RUNS = scaled(20);
-/** What is so rare that the batch may lack it is looked for in further seeds, a few at a time. */
-const FURTHER = { atOnce: 8, most: 400 };
-/** The workloads in which the rarest rows occur most often. Other rows are looked for in all worlds. */
-const WORKLOAD_OF: Partial<Record<Counted, WorkloadName>> = {
-  "leap of hours": "ages",
-  "leader cut off as it changes the members": "members",
-  "new leader left with half of the voters": "members",
-  "quorum read of an entry that no replica has applied": "quorum",
-  "write refused for the isolate's memory": "memory",
-  "entry evicted from the isolate's cache": "memory",
-  "request shed for the edge's memory": "memory",
-  "periodic collection begun again": "compaction",
-  "periodic rewrite of a standby or read replica": "compaction",
-  "periodic rewrite on SQLite": "compaction",
-  "periodic rewrite interrupted": "compaction",
-  "home lost": "lost_home",
-  "lost home returned": "lost_home",
-  "edge killed in a transaction": "transactions",
-  "shard drained": "reshard",
-  "chosen slots moved": "reshard",
-  "move refused for want of room": "reshard",
-  "target given up": "reshard",
-  "move cancelled by its source": "reshard",
-  "object of a lost home refused a call": "lost_home",
-};
 /** A seed stands for the same run only on the platform on which it was found. Absent: the ideal one. */
 const KEPT: readonly { seed: number; workload?: string; platform?: string }[] = sweep(seeds);
 
@@ -178,17 +154,11 @@ describe("simulation", () => {
     expect(reports.filter(({ operations }) => operations === 0)).toEqual([]);
     if (!IS_FULL_EFFORT) return;
     const seen = reports.map(({ counts }) => counts);
-    const missing = () => coverageTable(seen).filter(({ runs }) => runs === 0);
-    for (let done = 0; done < FURTHER.most; done += FURTHER.atOnce) {
-      const [row] = missing();
-      if (row === undefined) break;
-      const further = seedsFrom(BATCH.length + 1 + done, FURTHER.atOnce);
-      for (const { seed, violations, counts } of await reportsOf(further, JOBS, WORKLOAD_OF[row.what])) {
-        expect(violations, `seed ${seed} of the workload ${WORKLOAD_OF[row.what]}`).toEqual([]);
-        seen.push(counts);
-      }
-    }
-    expect(missing()).toEqual([]);
+    const further = await searchMissingRows(seen, { firstSeed: BATCH.length + 1, jobs: JOBS });
+    expect(further.filter(({ violations }) => violations.length > 0)).toEqual([]);
+    expect(coverageTable([...seen, ...further.map(({ counts }) => counts)]).filter(({ runs }) => runs === 0)).toEqual(
+      [],
+    );
     expect(COUNTED.length).toBeGreaterThan(40);
   });
 });
