@@ -45,6 +45,7 @@ export const EXTRAS = new Row<EntryExtras>({
   parts: optional(PARTS),
   purgedMs: optional(count()),
   purgeRevision: optional(count()),
+  isEvictable: flag,
 });
 
 export const ENTRY = new Row<Entry>({

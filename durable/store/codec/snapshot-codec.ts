@@ -29,7 +29,7 @@ export const SNAPSHOT_CHUNK_BYTES_TARGET = 384 * 1024;
  * Maximum number of bytes of a chunk: the target plus the largest value. This is below 2 MB, the platform's limit for a
  * row, so that a chunk could be stored.
  */
-export const SNAPSHOT_CHUNK_BYTES_MAX = 1_960_000;
+export const SNAPSHOT_CHUNK_BYTES_MAX = 1_998_000;
 
 /** The state without the hashes of its rows. The receiver computes these hashes from the rows that it gets. */
 type SnapshotState = Omit<StoreState, "ranges">;
@@ -67,6 +67,8 @@ const USAGE = new Row<Usage>({
   bytes: count(),
   pinnedBytes: count(),
   owner: optional(string),
+  evictableBytes: optional(count()),
+  evictableKeys: optional(count()),
 });
 const COMPACTION = new Row<CompactionState>({
   garbageSinceMs: optional(count()),

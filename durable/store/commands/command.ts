@@ -43,6 +43,7 @@ export interface Growth {
   readonly valueBytes: number;
   /** Whether `valueBytes` are added to the existing value. Absent: the new value replaces it. */
   readonly isAppended?: boolean | undefined;
+  readonly isEvictable?: boolean | undefined;
 }
 
 export interface Command<M extends KeyedMutation, S extends Success["kind"] = Success["kind"]> {

@@ -50,8 +50,8 @@ export function capacityRefusal(work: Workspace, key: string, present: StoredRow
 }
 
 /**
- * Replaces the value of an entry, and keeps its other attributes. If the entry does not exist, creates it with the
- * mutation's lifetime. `current` must be loaded.
+ * Replaces the value of an entry, and keeps its other attributes. The result has no other source, so it is never
+ * evictable. If the entry does not exist, creates it with the mutation's lifetime. `current` must be loaded.
  */
 export function rewrite(
   work: Workspace,
@@ -75,8 +75,8 @@ export function rewrite(
   }
   // Keeps the extras of `current`, which reflect soft purges. The new value is made from the old one, so a soft-purged
   // entry must stay stale, although its new version is above the purge's revision.
-  const own = withoutPurgeRevision(current.extras);
-  const extras = sourceVersion === undefined ? own : { ...own, sourceVersion };
+  const { isEvictable: _, ...own } = withoutPurgeRevision(current.extras) ?? {};
+  const extras = extrasOf(sourceVersion === undefined ? own : { ...own, sourceVersion });
   work.put({ ...current, version, value, modifiedMs: nowMs, extras }, present);
   return { kind: "stored", version, created: false, expiresMs: current.expiresMs };
 }

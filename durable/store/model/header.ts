@@ -25,6 +25,7 @@ import {
   count,
   type Field,
   fieldValue,
+  flag,
   isText,
   keyText,
   listOf,
@@ -85,6 +86,7 @@ export const HEADER_FIELDS: Schema<Omit<MutationHeader, "slot" | "key">> = {
   ...CONDITIONS,
   idempotency: optional(new Row({ id: requestId, fingerprint: fieldValue(1, FINGERPRINT_BYTES_MAX) })),
   owner,
+  isEndUser: flag,
 };
 export const HEADER = new Row<Omit<MutationHeader, "slot" | "key">>(HEADER_FIELDS);
 

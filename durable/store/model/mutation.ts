@@ -23,6 +23,8 @@ export interface MutationHeader extends Conditions {
    * (shares.ts).
    */
   readonly owner?: string | undefined;
+  /** Whether the caller may fill only END_USER_SHARE of each limit. Only the leader's admission reads this. */
+  readonly isEndUser?: boolean | undefined;
 }
 
 /** Refers to a large value whose parts were stored before (`stage`). */

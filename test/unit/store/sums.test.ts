@@ -155,6 +155,8 @@ describe("a part of a snapshot that ends with the largest row is accepted by rec
     keys: 2 ** 40,
     bytes: 2 ** 50,
     pinnedBytes: 2 ** 50,
+    evictableBytes: 2 ** 50,
+    evictableKeys: 2 ** 40,
     owner: "o".repeat(OWNER_CHARS_MAX),
   }));
   const expiries = new Array(4).fill([2 ** 42, 2 ** 50]);
