@@ -11,7 +11,7 @@ import { asStore, requireFixedHome } from "./roles.ts";
 
 /** The options of the session driver for Astro. */
 export interface SessionDriverOptions {
-  /** The client. Give it a namespace without eviction, or a full cluster ends sessions early. */
+  /** The client. The sessions are stored in its namespace. */
   readonly halo: Halo;
   /** Milliseconds that a session lasts after its last change. 0 is refused. Astro does not tell drivers its own `ttl`. Default: 30 days. */
   readonly ttlMs?: number | undefined;

@@ -7,6 +7,12 @@ import { KeyValueStore } from "./key-value-store.ts";
 import { lifetimeOf } from "./lifetime.ts";
 import { requireClient } from "./roles.ts";
 
+/**
+ * Begins the keys under which BentoCache records when a tag was invalidated. They are kept, because the invalidated
+ * entries would be valid again without them.
+ */
+const TAG_RECORD_PREFIX = "___bc:t:";
+
 /** The options of the driver for BentoCache. */
 export interface HaloDriverOptions {
   /** The client. The driver uses its namespace and consistency level. */
@@ -17,6 +23,7 @@ export interface HaloDriverOptions {
 
 /**
  * Creates the L2 driver for BentoCache. While Halo is unavailable, reads miss, writes return false, and deletes reject.
+ * Its values are evictable, unless the client has `onUnavailable: "throw"`. The records of `deleteByTag` are always kept.
  *
  * @throws {HaloInvalidRequestError} If an option is unknown or invalid.
  * @throws {TypeError} If `halo` is not a client.
@@ -77,7 +84,13 @@ export class HaloDriver {
 
   /** Stores a value. `ttl`: its lifetime in milliseconds. Returns false if Halo is unavailable. */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
-    return await this.#store.set(`${this.#prefix}${key}`, value, text, lifetimeOf(ttl));
+    return await this.#store.set(
+      `${this.#prefix}${key}`,
+      value,
+      text,
+      lifetimeOf(ttl),
+      key.startsWith(TAG_RECORD_PREFIX),
+    );
   }
 
   /**

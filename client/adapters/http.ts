@@ -12,7 +12,8 @@ export type { FetchOptions, MatchOptions };
 
 /**
  * A cached `fetch`, and the Cache API of Workers, with one cache for all regions. While Halo is unavailable, `fetch`
- * asks the origin, `match` misses, `put` may be lost, and `delete` rejects with a `HaloError`.
+ * asks the origin, `match` misses, `put` may be lost, and `delete` rejects with a `HaloError`. Stored responses are
+ * always evictable.
  */
 export interface HttpCache {
   /**

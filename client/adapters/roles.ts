@@ -1,5 +1,6 @@
 // An adapter uses Halo either as a cache, which falls back to a miss while Halo is unavailable, or as a store, which
 // fails promptly (docs/use/outages.md). Invalidations always use it as a store, so that their failure is never hidden.
+// A cache writes evictable values, and a store writes kept ones.
 //
 // This file imports only the types of the client, so that an adapter does not bundle a second client.
 
@@ -7,12 +8,14 @@ import type { Halo } from "../halo.ts";
 import type { CacheOptions, Core } from "../requests/core.ts";
 import type { CacheResult } from "../requests/fallback.ts";
 import { PACKAGE_COPY } from "../requests/package-copy.ts";
+import type { EntryInfo } from "../wire/entry.ts";
 import type { HaloError } from "../wire/errors.ts";
 
 /** The protected members of `Halo` that adapters use. */
 interface Internals {
   readonly core: Core;
   withCore(core: Core): Halo;
+  info(key: string): Promise<EntryInfo | undefined>;
 }
 
 /**
@@ -39,6 +42,16 @@ function internalsOf(halo: Halo): Internals {
 /** Returns the core of `halo`. Throws a TypeError if it is not a client. */
 export function coreOf(halo: Halo): Core {
   return internalsOf(halo).core;
+}
+
+/** Returns what Halo stores about a value. Unlike `head`, it also works behind a proxy that removes the `ETag`. */
+export function infoAt(halo: Halo, key: string): Promise<EntryInfo | undefined> {
+  return internalsOf(halo).info(key);
+}
+
+/** Whether an adapter in the role "cache" is a cache with this client. `onUnavailable: "throw"` makes it a store. */
+export function isCache(halo: Halo): boolean {
+  return coreOf(halo).options.onUnavailable !== "throw";
 }
 
 /**

@@ -55,10 +55,10 @@ const AVAILABILITY = {
 const CAPACITY = {
   "storage-full": {
     meaning:
-      "The write does not fit, and Halo may not evict anything to make room. A namespace with `evict: false` has reached its quota, or data that cannot be evicted fills the shard, or the object's database is full. `detail` says which. Reads and deletes still work.",
+      "The write does not fit, and Halo may not evict anything to make room. Kept data fills the shard or the namespace's quota, or the object's database or the container's volume is full. The writes of end users are refused from 80% on. `detail` says which. Reads and deletes still work.",
     change: "No, for a single write. A purge or an import keeps the part that it has finished.",
     action:
-      "Delete data, or raise the limit that `detail` names. See [Writes fail with 507](../operate/runbooks/requests-fail.md#writes-fail-with-507).",
+      "Follow the advice in `detail`, or delete data. Write the values that you can load again with `evictable: true`. See [Writes fail with 507](../operate/runbooks/requests-fail.md#writes-fail-with-507).",
   },
   "plan-quota-exceeded": {
     meaning: "The Cloudflare account has used up a daily quota of the free plan, such as that for rows written.",
@@ -120,7 +120,7 @@ const ACCESS = {
 const STATE = {
   "not-found": {
     meaning:
-      "The key does not exist, has expired, or was purged or evicted. For a lock, it means that the lock is free. The client's reads return `undefined` and do not throw.",
+      "The key does not exist, has expired or was purged, or its value was evictable and has been evicted. For a lock, it means that the lock is free. The client's reads return `undefined` and do not throw.",
     action: "Treat it as a miss. If you expected a value, see [Keys are missing](../operate/runbooks/missing-keys.md).",
   },
   "precondition-failed": {
@@ -209,7 +209,8 @@ const REQUEST = {
       "Use at most 64 tags, each of 1 to 128 characters other than control characters. Percent-encoded, they may have 8 KiB together. Hash longer text. In a header, send UTF-8 or a valid RFC 9651 display string.",
   },
   "malformed-metadata": {
-    meaning: "The metadata is longer than 4,096 characters as a header, or has characters that a header cannot carry.",
+    meaning:
+      "The metadata is longer than 4,096 characters as a header, or has characters that a header cannot carry. A `Halo-Evictable` other than `true` or `false` gives the same error.",
     action:
       "Move long metadata into the value. Over HTTP, send text other than visible ASCII as an RFC 9651 display string.",
   },
@@ -217,7 +218,7 @@ const REQUEST = {
     meaning:
       "A header for stampede protection is invalid. These headers let one caller load a missing value while the others wait. `getOrSet` sends them for `leaseMs`, `waitMs` and `earlyRefresh`.",
     action:
-      "Keep `leaseMs` (`Halo-Fill: lease=<ms>`) within 1 to 60,000 ms, `Halo-Fill-Wait` within 0 to 30,000 ms, and `earlyRefresh` (`Halo-Fill-Early`) within 0 to 100. Give `Halo-Fill-Nested` a whole number of milliseconds. Send `Halo-Fill-Token` exactly as the reply had it.",
+      'Keep `leaseMs` (`Halo-Fill: lease=<ms>`) within 1 to 60,000 ms, `Halo-Fill-Wait` within 0 to 30,000 ms, and `earlyRefresh` (`Halo-Fill-Early`) within 0 to 100. Give `Halo-Fill-Nested` a whole number of milliseconds. Send `Halo-Fill-Token` exactly as the reply had it. A fill is always evictable, so send neither `Halo-Evictable: false` nor `"evictable": false` with its token.',
   },
   "malformed-condition": {
     meaning:

@@ -75,6 +75,7 @@ export function writeOf({ namespace, key, version, changes }: Edit, current: Ent
     contentType,
     tags: tags?.length === 0 ? undefined : tags,
     metadata: metadata === undefined ? current?.metadata : metadata || undefined,
+    evictable: current?.evictable,
     ...lifetimeOf(changes.lifetime, current),
     ifVersion: version,
   };

@@ -17,6 +17,8 @@ export interface Entry {
   readonly slidingMs?: number | undefined;
   readonly tags?: readonly string[] | undefined;
   readonly metadata?: string | undefined;
+  /** Undefined: the value was written as kept. */
+  readonly evictable?: true | undefined;
   readonly sourceVersion?: number | undefined;
   /** Undefined: the value is too large to read in a batch. */
   readonly value?: Value | undefined;
@@ -32,7 +34,7 @@ export interface Lifetime extends Pick<Entry, "staleWhileRevalidateMs" | "staleI
 }
 
 /** A write, which replaces the whole entry. */
-export interface Write extends Lifetime, Pick<Entry, "contentType" | "tags" | "metadata"> {
+export interface Write extends Lifetime, Pick<Entry, "contentType" | "tags" | "metadata" | "evictable"> {
   readonly value: Value;
   /** The version that the user saw. Undefined: the key must not exist. */
   readonly ifVersion: number | undefined;

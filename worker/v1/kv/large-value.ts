@@ -34,6 +34,13 @@ export interface ReceivedValue {
   readonly digest?: string | undefined;
 }
 
+export interface UploadOptions {
+  /** Whether the received value needs a `digest`. */
+  readonly isDigested?: boolean | undefined;
+  /** The flag of the final put. Each part has it too, or the parts of cached values would count as kept data. */
+  readonly isEvictable?: true | undefined;
+}
+
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -44,8 +51,9 @@ export async function receiveValue(
   deps: RetryingWriter & { readonly memory: RequestMemory },
   target: KeyTarget,
   request: Request,
+  isEvictable: true | undefined,
 ): Promise<Parsed<ReceivedValue>> {
-  const upload = new Upload(deps, target, request.headers.has("Idempotency-Key"));
+  const upload = new Upload(deps, target, { isDigested: request.headers.has("Idempotency-Key"), isEvictable });
   const failure = await receiveBody(deps.memory, request, {
     bytesMax: upload.bytesMax,
     tooLarge: (found) => tooLargeProblem(`${found} bytes`, upload.bytesMax),
@@ -64,18 +72,18 @@ export class Upload {
   readonly #deps: RetryingWriter;
   readonly #target: KeyTarget;
   readonly #id = crypto.randomUUID();
-  readonly #isDigested: boolean;
+  readonly #options: UploadOptions;
   readonly #digests: Promise<ArrayBuffer>[] = [];
   /** The last part, while it is still incomplete. */
   readonly #part = new GrowingBytes(PART_BYTES_MAX);
   #count = 0;
   #inFlight: Promise<Problem | undefined>[] = [];
 
-  constructor(deps: RetryingWriter, target: KeyTarget, isDigested: boolean) {
+  constructor(deps: RetryingWriter, target: KeyTarget, options: UploadOptions) {
     this.bytesMax = isKVNamespace(namespaceOf(target.key)) ? LARGE_VALUE_BYTES_MAX : CACHE_VALUE_BYTES_MAX;
     this.#deps = deps;
     this.#target = target;
-    this.#isDigested = isDigested;
+    this.#options = options;
   }
 
   /** Resolves when the upload can take another chunk. A problem ends the upload. */
@@ -95,7 +103,7 @@ export class Upload {
     const failure = failures.find((found) => found !== undefined);
     if (failure !== undefined) return { ok: false, problem: failure };
     const parts = { upload: this.#id, count: this.#count, bytes: this.bytes };
-    return parsed({ value: NOTHING, parts, digest: this.#isDigested ? await this.#digest() : undefined });
+    return parsed({ value: NOTHING, parts, digest: this.#options.isDigested ? await this.#digest() : undefined });
   }
 
   /**
@@ -109,8 +117,9 @@ export class Upload {
 
   async #send(): Promise<Problem | undefined> {
     const value = this.#part.take();
-    if (this.#isDigested) this.#digests.push(crypto.subtle.digest("SHA-256", value));
-    const part = { upload: this.#id, part: this.#count++, value };
+    const { isDigested, isEvictable } = this.#options;
+    if (isDigested) this.#digests.push(crypto.subtle.digest("SHA-256", value));
+    const part = { upload: this.#id, part: this.#count++, value, ...(isEvictable && { isEvictable }) };
     const sent = writeWithRetries(this.#deps, { kind: "stage", ...this.#target, ...part });
     // If too many parts are in flight, the upload waits before it reads more of the body. That slows the client down.
     this.#inFlight.push(sent.then(problemOfStage));

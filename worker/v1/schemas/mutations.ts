@@ -6,6 +6,7 @@ import type { Conditions, VersionMatch } from "../../../common/keys/conditions.t
 import { EXPECTED_VALUE_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type { Comparison, KeyMutation, TransactionOperation } from "../../../durable/wire/commands.ts";
 import { mutationProblem as problemIn } from "../../../durable/wire/commands.ts";
+import { evictableOf } from "../../http/evictable.ts";
 import { targetIn } from "../../http/key-target.ts";
 import type { BatchOperation } from "../../shards/operations.ts";
 import { fingerprintOf } from "../kv/idempotency.ts";
@@ -29,7 +30,9 @@ export function operationOf(namespace: string, operation: ApiOperation): Parsed<
   if (operation.op === "get") return parsed({ kind: "get", ...target });
   const conditions = conditionsOf(operation);
   if (!conditions.ok) return conditions;
-  const mutation = defined(mutationOf(operation, { ...target, ...conditions.value }));
+  const evictable = evictableOf(operation);
+  if (!evictable.ok) return evictable;
+  const mutation = defined(mutationOf(operation, { ...target, ...conditions.value, isEvictable: evictable.value }));
   if ("value" in mutation && mutation.value.byteLength > VALUE_BYTES_MAX) {
     return refused(
       "value-too-large",

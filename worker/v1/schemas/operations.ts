@@ -8,6 +8,7 @@ import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import { METADATA_BYTES_MAX, TAGS_MAX } from "../../../common/keys/limits.ts";
 import type { OperationMutation, OperationSuccess, ReturnedValue } from "../../../durable/wire/commands.ts";
 import { NUMBER_CHARS_MAX } from "../../../durable/wire/commands.ts";
+import type { EvictionChoice } from "../../http/evictable.ts";
 import {
   type ApiConditions,
   conditions,
@@ -21,8 +22,8 @@ import {
 } from "./schema-parts.ts";
 import { bytesOfValue, contentTypeOf, valueOfBytes, valueSchema } from "./values.ts";
 
-/** Slot, stored key and conditions of the mutation. */
-type Target = Conditions & { readonly slot: number; readonly key: string };
+/** The fields of the mutation that `operationOf` has checked: slot, stored key, conditions, and the flag of a `set`. */
+type Target = Conditions & { readonly slot: number; readonly key: string; readonly isEvictable?: true | undefined };
 type FieldsOf<Shape extends z.core.$ZodShape> = z.infer<z.ZodMiniObject<Shape>>;
 
 interface Operation<Fields extends z.core.$ZodShape, BatchFields extends z.core.$ZodShape> {
@@ -59,6 +60,9 @@ export const OPERATIONS = {
       contentType: z.optional(contentType),
       tags: z.optional(z.array(tag).check(z.maxLength(TAGS_MAX))),
       metadata: z.optional(z.string().check(z.maxLength(METADATA_BYTES_MAX))),
+      evictable: z
+        .optional(z.boolean())
+        .check(z.describe("Lets Halo evict the value. The default is false, but a fill is always evictable.")),
       returnPrevious: z.optional(z.boolean()),
       ...lifetime(),
     }),
@@ -147,15 +151,16 @@ export interface GetOperation {
 }
 
 /**
- * An operation that changes its key. This type has the fields that all such operations share. OPERATIONS has the
+ * An operation that changes its key. This type has the fields that are read before its conversion. OPERATIONS has the
  * others.
  */
-export type ChangeOperation = ApiConditions & {
-  readonly op: OperationName;
-  readonly key: string;
-  /** Identifies the change in a batch. A transaction has a single idempotency key, in its header. */
-  readonly idempotencyKey?: string | undefined;
-};
+export type ChangeOperation = ApiConditions &
+  EvictionChoice & {
+    readonly op: OperationName;
+    readonly key: string;
+    /** Identifies the change in a batch. A transaction has a single idempotency key, in its header. */
+    readonly idempotencyKey?: string | undefined;
+  };
 export type ApiOperation = GetOperation | ChangeOperation;
 
 /** Builds the schema of any operation. `moreOf` returns the fields that it has only in a batch. */

@@ -20,6 +20,8 @@ const previous = z.lazy(() => z.strictObject({ version, value: readValueSchema, 
 
 const staleAt = () => z.optional(time).check(z.describe("The start of the stale windows. `expiresAt` is their end."));
 
+const evictable = () => z.optional(z.literal(true)).check(z.describe("Present if the value was written as evictable."));
+
 export const resultSchema = named("Result", () =>
   z.strictObject({
     status: z.int(),
@@ -35,6 +37,7 @@ export const resultSchema = named("Result", () =>
     expiresAt: z.optional(time),
     tags: z.optional(z.array(z.string())),
     metadata: z.optional(z.string()),
+    evictable: evictable(),
     sourceVersion: z.optional(z.int()),
     staleAt: staleAt(),
     staleWhileRevalidateMs: z.optional(z.int()),
@@ -65,6 +68,7 @@ export const scanReplySchema = named("ScanReply", () =>
         staleAt: staleAt(),
         tags: z.optional(z.array(z.string())),
         metadata: z.optional(z.string()),
+        evictable: evictable(),
         value: z.optional(readValueSchema),
       }),
     ),
