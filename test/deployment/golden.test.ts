@@ -28,7 +28,10 @@ const SLOT_KEYS = ["a", "user:7", "{user:7}/cart", "{}a", "é 😀", "k".repeat(
 
 /** A follower may lack the last entries. One of these two replicas is in every majority, so it has the whole log. */
 const replayAll = ({ objects }: Golden) =>
-  objects.filter(({ name }) => /:r[01]:/.test(name)).map(({ name, database }) => ({ name, ...replay(database) }));
+  objects.flatMap(({ name, database }) => {
+    const replayed = /:r[01]:/.test(name) ? replay(database) : undefined;
+    return replayed === undefined ? [] : [{ name, ...replayed }];
+  });
 
 const measure = (golden: Golden) => ({
   slots: SLOT_KEYS.map(slotOf).join(" "),
@@ -38,15 +41,17 @@ const measure = (golden: Golden) => ({
 beforeAll(async () => {
   if (process.env.WRITE_GOLDEN === undefined) return;
   const golden = await withCluster(VARIABLES, recordCluster, 1);
-  writeGolden(FORMATS.max, golden);
-  writeFileSync(fileOf(FORMATS.max, "measured.json"), `${JSON.stringify(measure(golden), null, 2)}\n`);
+  writeGolden(`${FORMATS.max}`, golden);
+  writeFileSync(fileOf(`${FORMATS.max}`, "measured.json"), `${JSON.stringify(measure(golden), null, 2)}\n`);
 });
 
-const formats = Array.from({ length: FORMATS.max - FORMATS.min + 1 }, (_, at) => FORMATS.min + at);
+const formats = Array.from({ length: FORMATS.max - FORMATS.min + 1 }, (_, at) => `${FORMATS.min + at}`);
+/** The first set of format 4 has no periodic compaction, so that format has a second one. */
+const sets = [...formats, "4-compacted"];
 
-describe.each(formats)("the checked-in cluster of format %i", (format) => {
+describe.each(sets)("the checked-in cluster of format %s", (set) => {
   function withGolden(work: (cluster: Cluster, golden: Golden) => Promise<void>): Promise<void> {
-    const golden = readGolden(format);
+    const golden = readGolden(set);
     return withCluster(golden.variables, async (cluster) => {
       await restoreCluster(cluster, golden);
       await work(cluster, golden);
@@ -56,16 +61,15 @@ describe.each(formats)("the checked-in cluster of format %i", (format) => {
   test("has every kind of log entry, mutation and metadata record", () => {
     const all = [
       ...["noop", "batch", "config"].map((kind) => `entry ${kind}`),
-      // The frozen files are older than `compact`. test/unit/store/garbage-tracker.test.ts pins its bytes.
-      ...MUTATION.names.filter((kind) => format > 4 || kind !== "compact").map((kind) => `mutation ${kind}`),
+      ...MUTATION.names.filter((kind) => set !== "4" || kind !== "compact").map((kind) => `mutation ${kind}`),
       ...METADATA_RECORD.names.map((kind) => `record ${kind}`),
     ];
-    const found = new Set(replayAll(readGolden(format)).flatMap(({ kinds }) => [...kinds]));
+    const found = new Set(replayAll(readGolden(set)).flatMap(({ kinds }) => [...kinds]));
     expect(all.filter((kind) => !found.has(kind))).toEqual([]);
   });
 
   test("has operations that still give the same bytes, sizes, hashes and slots", () => {
-    expect(measure(readGolden(format))).toEqual(JSON.parse(readFileSync(fileOf(format, "measured.json"), "utf8")));
+    expect(measure(readGolden(set))).toEqual(JSON.parse(readFileSync(fileOf(set, "measured.json"), "utf8")));
   });
 
   test("is read, listed, exported and deleted", () =>

@@ -13,6 +13,12 @@ const FROZEN = {
   "test/deployment/golden/export-1.ndjson": "a76b77602e9b0fe14cf89567a0d78c075103ab635d77c177b04098a485865b7d",
   "test/deployment/golden/format-4.json.br": "9bba42f62998fa107a120d6a57dd1d7c6811242861cfdeee8469673fb4578b1f",
   "test/deployment/golden/format-4.measured.json": "a5c8c9a201d794e82300938fc7387ebcd08fbc8ef7e780cba940e9ed82b992dd",
+  "test/deployment/golden/format-4-compacted.export.ndjson.br":
+    "50539b095bdd2b0d93f3494e8c63c0749904b23f15f9732b638e5925bfd0c48a",
+  "test/deployment/golden/format-4-compacted.json.br":
+    "90b8679e4b9731cae3a8513ebc517dfb20d5f6724ca49e99f6d6e48389b2131a",
+  "test/deployment/golden/format-4-compacted.measured.json":
+    "3d593b8852c5be6e28b9ed1c0d6200b91d236e3eac394685ce1b39ed1c13e6dd",
   // Remove this line after the release of 0.1.0. From then on, the compatibility policy allows additions.
   "api-report.txt": "7ca2f0331eaee0e651e38fca6525c5ad3251d79c95bd30821ebc2a4cb194ed37",
 };

@@ -9,6 +9,7 @@ import { isRunner, ORIGIN, TOKEN, type Variables } from "../../support/platform/
 import type { Cluster } from "../../support/platform/fixture.ts";
 import type { ClassName } from "../../support/platform/isolate.ts";
 import { FEATURES, lifetimes } from "../features.ts";
+import { DAY_MS, HOUR_MS } from "../stored-markers.ts";
 
 export const VARIABLES: Variables = {
   HALO_SHARDS: "2",
@@ -34,17 +35,18 @@ export interface Golden {
   readonly values: Readonly<Record<string, Readonly<Record<string, string | null>>>>;
 }
 
-export const fileOf = (format: number, ending: string) => new URL(`format-${format}.${ending}`, import.meta.url);
+/** `set` names a recording: its format, and a suffix if that format has several. */
+export const fileOf = (set: string, ending: string) => new URL(`format-${set}.${ending}`, import.meta.url);
 
-export function readGolden(format: number): Golden {
-  return JSON.parse(brotliDecompressSync(readFileSync(fileOf(format, "json.br"))).toString());
+export function readGolden(set: string): Golden {
+  return JSON.parse(brotliDecompressSync(readFileSync(fileOf(set, "json.br"))).toString());
 }
 
-export function writeGolden(format: number, golden: Golden): void {
+export function writeGolden(set: string, golden: Golden): void {
   // The large window finds what the replicas have in common.
   const params = { [constants.BROTLI_PARAM_QUALITY]: 9, [constants.BROTLI_PARAM_LGWIN]: 24 };
   // A released format is frozen, so this fails if its file exists.
-  writeFileSync(fileOf(format, "json.br"), brotliCompressSync(JSON.stringify(golden), { params }), { flag: "wx" });
+  writeFileSync(fileOf(set, "json.br"), brotliCompressSync(JSON.stringify(golden), { params }), { flag: "wx" });
 }
 
 /** Puts the databases under a deployment that has not been called yet. */
@@ -81,7 +83,9 @@ export async function recordCluster(cluster: Cluster): Promise<Golden> {
   await operator.import(await operator.export());
   await readSlidingValue(cluster);
   await leaveGarbage(cluster);
-  const features = Object.entries({ ...FEATURES, lifetimes, "many keys": manyKeys, "deleted namespace": purgeAll });
+  await compact(cluster);
+  const further = { lifetimes, fills, "many keys": manyKeys, "deleted namespace": purgeAll };
+  const features = Object.entries({ ...FEATURES, ...further });
   const namespaces = features.map(([name]) => name.replaceAll(" ", "-"));
   for (const [name, write] of features) await write(halo.namespace(name.replaceAll(" ", "-")));
   await abortTransaction(cluster);
@@ -118,6 +122,25 @@ const manyKeys = (halo: Halo) =>
     Array.from({ length: 600 }, (_, at) => [`key/${at}/é`, `value ${at}`]),
     text,
   );
+
+async function fills(halo: Halo): Promise<void> {
+  await halo.getOrSet("inline", () => "loaded", text);
+  await halo.getOrSet("parts", () => "loaded ".repeat(160_000), text);
+}
+
+/**
+ * Runs periodic compaction. The second home is due at once, so its copies are rewritten. The main home only ends a
+ * collection, so it keeps its whole log.
+ */
+async function compact({ deployment, halo, time }: Cluster): Promise<void> {
+  await purgeAll(halo.at("oc"));
+  await fills(halo.at("oc").namespace("fills"));
+  await fills(halo.namespace("compacted"));
+  for (const pauseMs of [0, 8 * DAY_MS, HOUR_MS, HOUR_MS, HOUR_MS]) {
+    await time.pass(pauseMs);
+    await deployment.cron();
+  }
+}
 
 async function purgeAll(halo: Halo): Promise<void> {
   for (const key of KEYS) await halo.set(key, key, text, { tags: ["tag"] });

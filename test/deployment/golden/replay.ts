@@ -25,26 +25,32 @@ function newDisk(): SqliteDisk {
   return disk;
 }
 
+/** Returns undefined if a periodic compaction has dropped the start of the log. */
 function logOf(database: DatabaseDump) {
   const disk = newDisk();
   restoreDatabase(disk, database);
   const storage = new SqlReplicaStorage(disk.open(), MEMBERS);
   if (storage.recovered !== undefined) throw new Error("this release takes the checked-in database for damaged");
-  if (storage.snapshot.index > 0) throw new Error("the recorded log must begin at its first entry");
-  const entries = storage.entries(1, storage.lastIndex, Number.POSITIVE_INFINITY);
+  const isWhole = storage.snapshot.index === 0;
+  const entries = isWhole ? storage.entries(1, storage.lastIndex, Number.POSITIVE_INFINITY) : undefined;
   disk.close();
   return entries;
 }
 
-/** Returns the measurements, and the kinds of entries, mutations and metadata records that have occurred. */
+/**
+ * Returns the measurements, and the kinds of entries, mutations and metadata records that have occurred. Returns
+ * undefined if the log does not begin at its first entry.
+ */
 export function replay(database: DatabaseDump) {
+  const log = logOf(database);
+  if (log === undefined) return undefined;
   const disk = newDisk();
   const storage = new SqlReplicaStorage(disk.open(), MEMBERS);
   const store = new Store(storage, storage.checkpointState);
   const kinds = new Set<string>();
   const stateHashes: number[] = [];
   const sizes: number[] = [];
-  for (const { index, term, kind, data: recorded } of logOf(database)) {
+  for (const { index, term, kind, data: recorded } of log) {
     let data = recorded;
     kinds.add(`entry ${kind}`);
     if (kind === "config") data = encodeMembership(decodeMembership(recorded));
