@@ -1,8 +1,7 @@
 // Explains when a deployment reaches Halo's objects, for `init` and `doctor`.
 //
 // Halo recommends immediate updates. By default, a busy object keeps its old version for up to five minutes, while the
-// Worker already runs the new one. Such an object would store the values of a new namespace without their lifetime, and
-// may evict them.
+// Worker already runs the new one. Such an object would store the values of a new namespace without their lifetime.
 
 import { CF_NAME, isCf } from "../project/cf-lines.ts";
 import { type Config, fieldAt } from "../project/change.ts";

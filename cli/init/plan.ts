@@ -15,7 +15,7 @@ import { withPackageManager } from "../project/package-manager.ts";
 import { newRefusal } from "../project/wrangler.ts";
 import type { Session } from "../session.ts";
 import { printable } from "../terminal/escape.ts";
-import type { InitOptions, Questions } from "./answers.ts";
+import type { Questions } from "./answers.ts";
 
 export interface Plan {
   /** The edits of files, in the order in which they are written. */
@@ -61,19 +61,6 @@ export async function planConfiguration(
 export function consoleCommand(options: string, tool = "wrangler"): string {
   return `npx halo-cache console${options}   # with --local for \`${tool} dev\`, like every command`;
 }
-
-/**
- * Returns the note on eviction for a new cluster. It is omitted with --replace-kv, because the keys of a replaced KV
- * binding are never evicted.
- */
-export function evictionNotes({ replaceKv }: InitOptions): readonly string[] {
-  return replaceKv === undefined ? [EVICTION_NOTE] : [];
-}
-
-const EVICTION_NOTE =
-  "Halo is a cache: a full shard evicts the least-used values, even those without a lifetime. " +
-  'To keep the values of a namespace, set HALO_NAMESPACES, as in {"sessions": {"evict": false}}. ' +
-  "The namespaces kv and kv.* always keep theirs.";
 
 /** Returns a warning if the variables change the jurisdiction or the main home of a cluster that may be deployed. */
 export function relocationNotes(before: Variables, after: Variables): readonly string[] {

@@ -158,7 +158,7 @@ function planService(
 function startNote(name: string, environment: string | undefined): string {
   const backfill = `npx halo-cache kv backfill ${name}${environment === undefined ? "" : ` --env ${environment}`}`;
   return (
-    `${name} now reads from KV, and also writes to Halo, which never evicts its keys: a full shard rejects writes. ` +
+    `${name} now reads from KV, and also writes to Halo. ` +
     `When all code that writes to this KV namespace is deployed like this, run \`${backfill}\`.`
   );
 }

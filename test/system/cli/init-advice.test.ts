@@ -13,18 +13,17 @@ const REPLACE = ["--replace-kv", "SESSIONS"];
 const PAGES = { main: undefined, pages_build_output_dir: "public" };
 
 describe("--replace-kv", () => {
-  test("warns of the rollback and of previews, and not of eviction", async () => {
+  test("warns of the rollback and of previews", async () => {
     const { stdout } = await (await createProject(withKV("SESSIONS"))).init(...REPLACE);
     expect(stdout).toContain("cannot be rolled back");
     expect(stdout).toMatch(/A Preview.*production KV namespace/);
-    expect(stdout).not.toContain("full shard evicts");
     expect(stdout).toContain("It replaces failed replicas, and keeps voters in different data centres");
   });
 
   test("with --beside adds no objects to the application, which can still be rolled back", async () => {
     const { stdout } = await (await createProject(withKV("SESSIONS"))).init(...REPLACE, "--beside");
     expect(stdout).toMatch(/Worker app-halo by name\. A Preview.*production data.*rename app-halo/);
-    expect(stdout).not.toMatch(/rolled back|full shard evicts/);
+    expect(stdout).not.toContain("rolled back");
   });
 
   test.each(["KV", "MY_KV", "KV_STORE"])("does not repeat KV in the new name of %s", async (name) => {

@@ -77,11 +77,6 @@ describe("init", () => {
   });
 });
 
-test("init says that a full shard evicts, also with --beside", async () => {
-  for (const args of [[], ["--beside"]])
-    expect((await (await createProject({})).init(...args)).stdout).toMatch(/full shard evicts.*"evict": false/);
-});
-
 test("init and the docs say what objects take from a Worker, and how to avoid it", async () => {
   const { stdout } = await (await createProject({})).init();
   for (const text of [stdout, readFileSync(path.join(projectRoot, "docs/use/beside.md"), "utf8")])
