@@ -179,7 +179,7 @@ export const SETTINGS = {
     kind: optional(namespaceSettings),
     default: "",
     reader: "both",
-    help: "TTLs, limits and quotas per namespace.",
+    help: "TTLs, limits, quotas and eviction per namespace.",
   },
   HALO_KV: {
     kind: optional(kvReplacements),
@@ -247,7 +247,7 @@ export const SETTINGS = {
     kind: integer({ unit: "bytes", min: STORAGE_BYTES_MIN, max: STORAGE_BYTES_LIMIT }),
     default: String(STORAGE_BYTES_MAX_DEFAULT),
     reader: "object",
-    help: "Storage budget per replica. Eviction starts at 98%.",
+    help: "Storage budget per replica. Kept data grows the cluster at 70%, and evictable values are evicted at 98%.",
   },
   HALO_LEASE_MS: {
     kind: integer({ unit: "milliseconds", min: 100, max: 10_000 }),

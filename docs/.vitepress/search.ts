@@ -11,8 +11,7 @@ import type { Options, SearchOptions } from "minisearch";
 /** Words for a page's subject that its title lacks. */
 const KEYWORDS: Readonly<Record<string, string>> = {
   "use/install": "installation setup init start",
-  "use/values": "expire expiry expiration",
-  "use/namespaces": "evict eviction",
+  "use/values": "expire expiry expiration evict eviction evictable capacity",
   "use/atomic-updates": "counter increment",
   "use/production": "checklist launch",
   "use/caching": "miss stampede",
@@ -78,7 +77,7 @@ export const FIRST_RESULTS: Readonly<Record<string, string>> = {
   snapshot_abandoned: "reference/log-events",
   HALO_SHARDS: "operate/settings",
   setting: "operate/settings",
-  eviction: "use/namespaces",
+  eviction: "use/values",
 };
 
 interface Section {
