@@ -7,6 +7,7 @@ import type { Home } from "../../routing/regions/homes.ts";
 import type { ClusterView, NamespacesView, ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
 import { problemOf } from "../../worker/admin/faults.ts";
 import { hasMajority, isSilent, shardStatus } from "../../worker/admin/shard-status.ts";
+import { keptShareOf, mostKept, percentText } from "../../worker/admin/storage-problems.ts";
 import { EXIT, endingOf } from "../exit.ts";
 import { healthOf } from "../health.ts";
 import { type HomeRow, readHomes, titleOf } from "../homes.ts";
@@ -108,8 +109,8 @@ const NAMESPACE_COLUMNS = [
   { title: "HIT RATIO", align: "right" },
 ] as const;
 
-function printNamespaces(out: Output, { namespaces: stored, shards }: NamespacesView, { hits }: ClusterView): void {
-  const read = hits.filter(({ reads }) => reads > 0);
+function printNamespaces(out: Output, { namespaces: stored, shards }: NamespacesView, view: ClusterView): void {
+  const read = view.hits.filter(({ reads }) => reads > 0);
   const ratios = new Map(read.map((one) => [one.namespace, `${((100 * one.hits) / one.reads).toFixed(1)} %`]));
   // A namespace without data gets a row if it has reads. The proxy's namespace is the exception, because `doctor` reads
   // it even in deployments without a proxy.
@@ -129,8 +130,16 @@ function printNamespaces(out: Output, { namespaces: stored, shards }: Namespaces
   out.line();
   out.table(NAMESPACE_COLUMNS, rows);
   if (namespaces.length > rows.length) out.line(`and ${plural(namespaces.length - rows.length, "smaller namespace")}`);
-  const fullest = Math.max(...shards.map(({ usedBytes, budgetBytes }) => usedBytes / budgetBytes));
-  out.line(`storage is ${Math.floor(100 * fullest)} % full`);
+  if (shards.length > 0) out.line(storageText(shards, view));
+}
+
+/** Gives the largest used share and the largest kept share of any shard. A nearly empty cluster needs only the first. */
+function storageText(shards: NamespacesView["shards"], view: ClusterView): string {
+  const used = Math.max(...shards.map(({ usedBytes, budgetBytes }) => usedBytes / budgetBytes));
+  const text = `storage is ${percentText(used)} full`;
+  const kept = mostKept(view.shards);
+  if (kept === undefined || Math.max(used, keptShareOf(kept)) < 0.01) return text;
+  return `${text}, and kept data fills ${percentText(keptShareOf(kept))}`;
 }
 
 function replicasOf({ shards }: ClusterView): readonly ReplicaView[] {

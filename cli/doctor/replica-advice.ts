@@ -8,6 +8,7 @@ import { FORMAT_ADVICE } from "../../common/format.ts";
 import type { ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
 import { platformLimitAt } from "../../worker/admin/faults.ts";
 import { isOnlyLimited, replicasOf } from "../../worker/admin/limit-advice.ts";
+import { ENLARGE_VOLUME, FREE_DATABASE } from "../../worker/admin/storage-problems.ts";
 import { refusesFormat } from "../shared/formats.ts";
 import { adviceFor } from "./limits.ts";
 
@@ -21,8 +22,6 @@ const FAILED_CALLS =
   "failed calls can be temporary: check cloudflarestatus.com, retry, and see docs/operate/runbooks/shard-down.md";
 const OWN_ERROR = "if a replica stays `failed`, read the log, and see docs/operate/runbooks/lost-storage.md";
 const CATCHING_UP = "wait while it copies its shard; if this lasts, see docs/operate/runbooks/replica-lags.md";
-/** A container keeps all replicas on one volume, so another shard or a successor would only need more of it. */
-export const ENLARGE_VOLUME = "enlarge the volume: see docs/operate/container.md#memory-and-disk";
 
 /** The faults that an examination infers from failed calls. A replica reports the others, or its data shows them. */
 const INFERRED: ReadonlySet<ReplicaView["fault"]> = new Set(["write_failed", "outbound", "inbound"] as const);
@@ -80,9 +79,7 @@ function storageAdvice(shards: readonly ShardView[]): string | undefined {
   const isFull = ({ replicas }: ShardView) =>
     replicas.filter(({ fault }) => fault === "full").length > replicas.length / 2;
   if (!shards.some(isFull)) return undefined;
-  return replicasOf(shards).some(lacksVolume)
-    ? ENLARGE_VOLUME
-    : "free storage in the account or on the disk, then delete values or add a shard";
+  return replicasOf(shards).some(lacksVolume) ? ENLARGE_VOLUME : FREE_DATABASE;
 }
 
 /**

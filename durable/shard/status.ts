@@ -16,11 +16,12 @@ import { logTail } from "./mechanisms/log-tail.ts";
 import type { Services } from "./mechanisms/services.ts";
 import type { MembershipReconciler } from "./membership/membership-reconciler.ts";
 import type { ActivityMeter } from "./telemetry/activity.ts";
+import { capacityOf } from "./telemetry/capacity.ts";
 
 interface StatusDeps
   extends Options<"generation" | "name" | "region" | "replica" | "shard">,
     Ports<"isDiskFull" | "ownership" | "storage" | "timers">,
-    Services<"core" | "driver" | "store" | "telemetry" | "hotKeys" | "hits"> {
+    Services<"admission" | "core" | "driver" | "store" | "telemetry" | "hotKeys" | "hits"> {
   readonly activity: ActivityMeter;
 }
 
@@ -66,7 +67,7 @@ export function statusOf(
   checkpoints: Checkpoints,
   members: MembershipReconciler,
 ): ReplicaStatus {
-  const { core, driver, hits, hotKeys, options, ports, store, telemetry } = deps;
+  const { admission, core, driver, hits, hotKeys, options, ports, store, telemetry } = deps;
   const { storage } = ports;
   const { slots } = store.shardMetadata;
   const nowMs = ports.timers.now();
@@ -99,6 +100,7 @@ export function statusOf(
     // A damaged replica reports the number of its quarantined keys until it begins to receive new data.
     keys: core.status.appliedIndex === 0 ? (storage.quarantined?.keys ?? usage.keys) : usage.keys,
     bytes: usage.bytes,
+    capacity: capacityOf(admission.storageUsage(usage)),
     transactions: store.shardMetadata.transactions.counts,
     logBytes: storage.logBytes,
     dirtyKeys: store.dirtyKeys,

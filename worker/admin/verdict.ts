@@ -8,6 +8,7 @@ import type { ClusterView, ReplicaView, ShardView } from "./admin-schemas.ts";
 import { platformLimitAt, problemOf } from "./faults.ts";
 import { isOnlyLimited, limitAdvice, replicasOf } from "./limit-advice.ts";
 import { hasMajority, shardStatus } from "./shard-status.ts";
+import { storageProblemsOf } from "./storage-problems.ts";
 
 export interface Verdict {
   readonly state: keyof typeof SUMMARIES;
@@ -36,7 +37,7 @@ const REPLACEMENT =
 
 export function verdictOf(view: ClusterView): Verdict {
   const { outages, unavailable } = outagesOf(view);
-  const problems = [...outages, ...replicaProblemsOf(view), ...delaysOf(view)];
+  const problems = [...outages, ...replicaProblemsOf(view), ...storageProblemsOf(view.shards), ...delaysOf(view)];
   const state = outages.length > 0 ? "failing" : problems.length > 0 ? "degraded" : "healthy";
   return { state, summary: SUMMARIES[state], problems, unavailable };
 }

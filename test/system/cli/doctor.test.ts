@@ -22,6 +22,7 @@ import { createProject } from "./init-project.ts";
 const homeIn = (region: Region) => [{ home: region, region }] as const;
 
 const MINUTE_MS = 60_000;
+const NEARLY_FULL = { usedBytes: 901, keptBytes: 901, budgetBytes: 1_000 };
 
 function findings(view: Partial<ClusterView> = {}, changed: Partial<ClusterFindings> = {}): ClusterFindings {
   const whole = clusterView(view);
@@ -34,7 +35,6 @@ function findings(view: Partial<ClusterView> = {}, changed: Partial<ClusterFindi
       cluster: { cluster: "halo", replicas: 3, regions: ["weur", "enam", "apac"], shards: 2 },
       placement: { HALO_HOME: homeIn("weur"), HALO_PLACEMENT: "spread" },
       hasHealthCheck: true,
-      storageBytesMax: 1_000,
     },
     localVersion: "0.1.0",
     ...changed,
@@ -123,7 +123,7 @@ describe("what is wrong", () => {
     ["last health check", {}, { healthCheck: { atMs: 0 } }, "warn", /ago/],
     ["last health check", {}, { healthCheck: undefined }, "warn", /not run yet/],
     ["last health check", {}, { healthCheck: null }, "warn", /did not respond/],
-    ["capacity", { shards: [shardView({ bytes: 901 }), shardView({ shard: 1 })] }, {}, "warn", /901 B of 1000 B/],
+    ["capacity", { shards: [shardView({ capacity: NEARLY_FULL }), shardView({ shard: 1 })] }, {}, "warn", /fills 90 %/],
     ["capacity", { shards: [shardView({ replicas: [replicaView({ volumeLow: true })] })] }, {}, "warn", /volume/],
     ["clock", {}, { askedMs: clusterView().recordedAt + 2_001 }, "warn", /2s of skew/],
     ["clock", {}, { answeredMs: clusterView().recordedAt - 31_000 }, "fail", /31s of skew/],

@@ -22,7 +22,7 @@ function textsOf(replica: Parameters<typeof replicaView>[0]): readonly string[] 
     HALO_HOME: [{ home: "weur", region: "weur" }],
     HALO_PLACEMENT: "home",
   } as const;
-  const local = { cluster, placement, hasHealthCheck: true, storageBytesMax: 1_000 };
+  const local = { cluster, placement, hasHealthCheck: true };
   const findings = { view, askedMs: 0, answeredMs: 0, healthCheck: { atMs: 0 }, local, localVersion: "0.1.0" };
   return [...detailsOf(view).flat(), ...checkCluster(findings).map(({ text }) => text)];
 }

@@ -200,6 +200,7 @@ function shardViewOf(
     term: best?.term ?? null,
     keys: best?.keys ?? 0,
     bytes: best?.bytes ?? 0,
+    capacity: best?.capacity,
     standby: standbyAmong(statuses),
     replicas: replicas.map((placed) => replicaViewOf(shard, placed, reports.get(placed.name), leader, failures)),
   };
@@ -249,6 +250,7 @@ function replicaViewOf(
     fault,
     damagedSlots: report.damagedSlots && [...report.damagedSlots],
     volumeLow: report.isVolumeLow,
+    databaseFull: report.isFull || undefined,
     error: null,
     role,
     term,

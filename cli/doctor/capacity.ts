@@ -1,0 +1,22 @@
+// Pure. Checks whether the deployment is about to refuse writes for lack of space.
+
+import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
+import { keptShareOf, mostKept, percentText, storageProblemsOf } from "../../worker/admin/storage-problems.ts";
+import { formatBytes } from "../terminal/units.ts";
+import { type Check, pass, skip, warn } from "./check.ts";
+
+const NAME = "capacity";
+
+/** Returns a warning for each limit that is near, or else one line with the largest kept share. */
+export function checkCapacity({ shards }: ClusterView): Check[] {
+  const warnings = storageProblemsOf(shards).map(({ shard, text, advice }) =>
+    warn(NAME, shard === undefined ? text : `in shard ${shard}, ${text}`, advice),
+  );
+  if (warnings.length > 0) return warnings;
+  const found = mostKept(shards);
+  if (found === undefined) return [skip(NAME, "no shard has reported its storage budget")];
+  const held = `${formatBytes(found.usedBytes)} of ${formatBytes(found.budgetBytes)}`;
+  return [
+    pass(NAME, `kept data fills ${percentText(keptShareOf(found))} of shard ${found.shard}, which holds ${held}`),
+  ];
+}

@@ -1,0 +1,81 @@
+// When `status`, `doctor` and the console warn that writes are about to be refused for lack of space.
+
+import { expect, test } from "vitest";
+import { checkCapacity } from "../../../cli/doctor/capacity.ts";
+import { END_USER_SHARE } from "../../../common/keys/budget.ts";
+import { capacityOf } from "../../../durable/shard/telemetry/capacity.ts";
+import type { Capacity } from "../../../durable/wire/status.ts";
+import { THRESHOLDS } from "../../../routing/autopilot/thresholds.ts";
+import type { ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
+import { KEPT_WARN_SHARE } from "../../../worker/admin/storage-problems.ts";
+import { verdictOf } from "../../../worker/admin/verdict.ts";
+import { clusterView, replicaView, shardView } from "./view.ts";
+
+const FULL_CACHE: Capacity = { usedBytes: 980, keptBytes: 0, budgetBytes: 1_000, cure: "add room" };
+
+/** A cluster whose first shard is nearly empty. */
+const viewWith = (second: Partial<ShardView>) =>
+  clusterView({ shards: [shardView(), shardView({ shard: 1, ...second })] });
+const holding = (changed: Partial<Capacity>) => viewWith({ capacity: { ...FULL_CACHE, ...changed } });
+const withReplica = (changed: Partial<ReplicaView>) =>
+  viewWith({ replicas: [replicaView(), replicaView({ replica: 1 }), replicaView({ replica: 2, ...changed })] });
+
+test("the warning comes after growth starts, and before end users are refused", () => {
+  expect(KEPT_WARN_SHARE).toBeGreaterThan(THRESHOLDS.growStorageShare);
+  expect(KEPT_WARN_SHARE).toBeLessThan(END_USER_SHARE);
+});
+
+test.each([
+  ["a full cache", holding({})],
+  ["kept data just below the share", holding({ keptBytes: 749, fullestQuota: { namespace: "a", keptShare: 0.749 } })],
+  ["a shard that has given away its slots", viewWith({ slots: 0, capacity: { ...FULL_CACHE, keptBytes: 980 } })],
+])("%s is healthy", (_, view) => {
+  expect(verdictOf(view).state).toBe("healthy");
+  expect(checkCapacity(view)).toMatchObject([{ verdict: "pass", text: expect.stringContaining("kept data fills") }]);
+});
+
+test.each([
+  ["fills 75 % of the storage", "add room", holding({ keptBytes: 750 })],
+  ["fills 99 % of the storage", "storage-full.md", holding({ keptBytes: 999, cure: undefined })],
+  ['75 % of the quota of "a"', "quotaBytesPerShard", holding({ fullestQuota: { namespace: "a", keptShare: 0.75 } })],
+  ["the default namespace's quota", "quotaBytesPerShard", holding({ fullestQuota: { namespace: "", keptShare: 1 } })],
+  ["volume is nearly full", "enlarge the volume", withReplica({ volumeLow: true, databaseFull: true })],
+  ["database is full", "free storage", withReplica({ databaseFull: true })],
+])("the verdict and `doctor` both say: %s", (text, advice, view) => {
+  const problem = { text: expect.stringContaining(text), advice: expect.stringContaining(advice) };
+  expect(verdictOf(view)).toMatchObject({ state: "degraded", problems: [problem] });
+  expect(checkCapacity(view)).toMatchObject([{ verdict: "warn", ...problem }]);
+});
+
+test("`doctor` names each limit that is near, with its shard and its own advice", () => {
+  const checks = checkCapacity(holding({ keptBytes: 800, fullestQuota: { namespace: "a", keptShare: 0.9 } }));
+  expect(checks).toMatchObject([
+    { text: expect.stringMatching(/^in shard 1, .* 80 % of the storage/), advice: "add room" },
+    { text: expect.stringMatching(/^in shard 1, .* 90 % of the quota/), advice: expect.stringContaining("quota") },
+  ]);
+});
+
+test("a faulty replica's full database is reported once", () => {
+  const { problems } = verdictOf(withReplica({ health: "faulty", fault: "full", databaseFull: true }));
+  expect(problems).toMatchObject([{ text: expect.stringContaining("is faulty") }]);
+});
+
+test("`doctor` does not pass a cluster whose shards have reported nothing", () => {
+  expect(checkCapacity(clusterView({ shards: [shardView({ capacity: undefined })] }))).toMatchObject([
+    { verdict: "skip" },
+  ]);
+});
+
+test("a replica reports its fullest quota, but never that of an anonymous namespace", () => {
+  const fullestOf = (shares: Record<string, number>) => {
+    const sizes = { keys: 1, bytes: 1, quotaShare: 1 };
+    const namespaces = Object.entries(shares).map(([namespace, keptQuotaShare]) => ({
+      ...sizes,
+      namespace,
+      keptQuotaShare,
+    }));
+    return capacityOf({ ...FULL_CACHE, namespaces }).fullestQuota;
+  };
+  expect(fullestOf({ a: 0.2, "anon.limits": 1, b: 0.6, c: 0.4 })).toEqual({ namespace: "b", keptShare: 0.6 });
+  expect(fullestOf({ anon: 1, cache: 0 })).toBeUndefined();
+});

@@ -1,0 +1,80 @@
+// Pure. Says when a cluster is about to refuse writes for lack of space, for `status`, `doctor` and the console. Only
+// kept data counts, because evictable values make room for it. All figures are those that the replicas report.
+
+import { END_USER_SHARE } from "../../common/keys/budget.ts";
+import type { ShardView } from "./admin-schemas.ts";
+import { replicasOf } from "./limit-advice.ts";
+
+/**
+ * The kept share from which Halo warns. A cluster that can grow has split a shard before it, and end users are refused
+ * only from END_USER_SHARE. tools/grafana/alerts.yml has the same number.
+ */
+export const KEPT_WARN_SHARE = 0.75;
+
+/** A container keeps all replicas on one volume, so another shard or a successor would only need more of it. */
+export const ENLARGE_VOLUME = "enlarge the volume: see docs/operate/container.md#memory-and-disk";
+export const FREE_DATABASE = "free storage in the account or on the disk, then delete values or add a shard";
+const RAISE_QUOTA = "raise the namespace's quotaBytesPerShard in HALO_NAMESPACES, or delete values";
+const RUNBOOK = "see docs/operate/runbooks/storage-full.md";
+
+export interface StorageProblem {
+  readonly text: string;
+  readonly advice: string;
+  /** The fullest shard with this problem. Absent if the problem concerns no single shard. */
+  readonly shard?: number;
+}
+
+type Capacity = NonNullable<ShardView["capacity"]> & { readonly shard: number };
+
+export function storageProblemsOf(shards: readonly ShardView[]): StorageProblem[] {
+  return [diskProblemOf(shards), budgetProblemOf(shards), quotaProblemOf(shards)].filter((one) => one !== undefined);
+}
+
+/** Returns the capacity of the shard with the largest kept share, or undefined if no shard has reported its own. */
+export function mostKept(shards: readonly ShardView[]): Capacity | undefined {
+  return fullest(shards, keptShareOf);
+}
+
+export function keptShareOf({ keptBytes, budgetBytes }: Pick<Capacity, "keptBytes" | "budgetBytes">): number {
+  return keptBytes / budgetBytes;
+}
+
+/** Rounds down, so that a share never seems to have reached a limit before it has. */
+export function percentText(share: number): string {
+  return `${Math.floor(100 * share)} %`;
+}
+
+/** Leaves out shards without slots. They take no writes, and may still count the rows that they have given away. */
+function fullest(shards: readonly ShardView[], shareOf: (capacity: Capacity) => number): Capacity | undefined {
+  const known = shards.flatMap(({ shard, slots, capacity }) => (slots > 0 && capacity ? [{ shard, ...capacity }] : []));
+  return known.sort((one, other) => shareOf(other) - shareOf(one))[0];
+}
+
+function diskProblemOf(shards: readonly ShardView[]): StorageProblem | undefined {
+  const replicas = replicasOf(shards);
+  if (replicas.some(({ volumeLow }) => volumeLow === true))
+    return { text: "the container's volume is nearly full, so writes may fail with 507", advice: ENLARGE_VOLUME };
+  // A replica with the fault `full` is already reported as faulty, with advice of its own.
+  if (replicas.some(({ databaseFull, fault }) => databaseFull === true && fault !== "full"))
+    return { text: "a replica's database is full, so writes may fail with 507", advice: FREE_DATABASE };
+  return undefined;
+}
+
+function budgetProblemOf(shards: readonly ShardView[]): StorageProblem | undefined {
+  const found = mostKept(shards);
+  return found && keptProblem(found.shard, keptShareOf(found), "the storage", found.cure ?? RUNBOOK);
+}
+
+function quotaProblemOf(shards: readonly ShardView[]): StorageProblem | undefined {
+  const found = fullest(shards, ({ fullestQuota }) => fullestQuota?.keptShare ?? 0);
+  if (found?.fullestQuota === undefined) return undefined;
+  const { namespace, keptShare } = found.fullestQuota;
+  const limit = namespace === "" ? "the default namespace's quota" : `the quota of "${namespace}"`;
+  return keptProblem(found.shard, keptShare, limit, RAISE_QUOTA);
+}
+
+function keptProblem(shard: number, share: number, limit: string, advice: string): StorageProblem | undefined {
+  if (share < KEPT_WARN_SHARE) return undefined;
+  const effect = `writes fail from ${percentText(END_USER_SHARE)} for end users, and for all once it is full`;
+  return { shard, text: `data that cannot be evicted fills ${percentText(share)} of ${limit}; ${effect}`, advice };
+}
