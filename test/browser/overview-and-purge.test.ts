@@ -69,6 +69,20 @@ async function stream(view: ClusterView, before = ""): Promise<() => number> {
   return () => streams;
 }
 
+test("the overview shows each shard's kept share, and warns only where kept data nears the budget", async () => {
+  const cache = { usedBytes: 980, keptBytes: 100, budgetBytes: 1_000, cure: "raise the maximum of HALO_SHARDS" };
+  const shards = [shardView({ capacity: cache }), shardView({ shard: 1, capacity: { ...cache, keptBytes: 780 } })];
+  await stream(clusterView({ shards }));
+  await signIn(page, cluster.token);
+  await expect.poll(() => page.getByTestId("kept").allTextContents()).toEqual(["10.0%", "78.0%"]);
+  expect(await page.getByTestId("kept").locator(".warn").allTextContents()).toEqual(["78.0%"]);
+  expect(await page.getByRole("region", { name: "Health" }).textContent()).toMatch(
+    /^Degraded.*cannot be evicted fills 78 %.*Next: raise the maximum of HALO_SHARDS$/,
+  );
+  await showView(page, "Keys");
+  await page.getByRole("region", { name: "Storage" }).getByText("Kept data fills 0.0%").waitFor();
+});
+
 test("an election is an event, and an outage only once a second read has confirmed it", async () => {
   const electing = clusterView({ shards: [shardView({ replicas: [replicaView({ role: "candidate" })] })] });
   const change = { recordedAt: 0, kind: "leader", shard: 0, text: "r0 is no longer the leader" };
