@@ -28,6 +28,7 @@ const page = () => new Response("page");
 const SOON = Date.now() + 3_600_000;
 const CALL = { deadlineMs: 5_000 };
 const STORE = { ttlMs: 60_000, staleIfErrorMs: 1_000, tags: ["t"], metadata: "m" };
+const VALUE = { ...STORE, evictable: true };
 const CONDITIONS = { ifAbsent: true, ifNotVersion: 7 };
 const BOUNDS = { initial: 1, min: 0, max: 9, onBound: "clamp" };
 const RANGE = { prefix: "a", start: "a", end: "b" };
@@ -46,12 +47,12 @@ const ENTRY_POINTS: [string, Record<string, unknown>, Use][] = [
   ["head", CALL, (halo, options) => halo.head("k", options)],
   ["getStream", { range: { start: 1 } }, (halo, options) => halo.getStream("k", options)],
   ["a range", { end: 3 }, (halo, range) => halo.getStream("k", { range: add(range, { start: 0 }) })],
-  ["set", { ...STORE, ...CONDITIONS, sourceVersion: 1 }, (halo, options) => halo.set("k", 1, options)],
+  ["set", { ...VALUE, ...CONDITIONS, sourceVersion: 1 }, (halo, options) => halo.set("k", 1, options)],
   ["set with a date", { expiresAt: SOON }, (halo, options) => halo.set("k", 1, options)],
   ["setStream", { contentType: "a/b", ...CONDITIONS }, (halo, options) => halo.setStream("k", new Blob([]), options)],
   ["getAndSet", CONDITIONS, (halo, options) => halo.getAndSet("k", 1, options)],
-  ["compareAndSet", STORE, (halo, options) => halo.compareAndSet("k", undefined, 1, options)],
-  ["setMany", STORE, (halo, options) => halo.setMany([["k", 1]], options)],
+  ["compareAndSet", VALUE, (halo, options) => halo.compareAndSet("k", undefined, 1, options)],
+  ["setMany", VALUE, (halo, options) => halo.setMany([["k", 1]], options)],
   ["delete", CONDITIONS, (halo, options) => halo.delete("k", options)],
   ["touch", { persist: true }, (halo, options) => halo.touch("k", options)],
   ["append", CONDITIONS, (halo, options) => halo.append("k", "a", options)],
@@ -74,6 +75,7 @@ const ENTRY_POINTS: [string, Record<string, unknown>, Use][] = [
     CONDITIONS,
     (halo, one) => halo.transaction({ compare: [add(one, { key: "k" })], onSuccess: [op.set("k", 1)] }),
   ],
+  ["op.set", VALUE, (_, options) => op.set("k", 1, options)],
   ["op.increment", BOUNDS, (_, options) => op.increment("k", 1, options)],
   [
     "a client",
@@ -120,6 +122,15 @@ async function attempt(use: Use, options: unknown) {
 async function expectRefusal(use: Use, options: unknown, what: string) {
   expect(await attempt(use, options), what).toEqual({ error: expect.any(HaloInvalidRequestError), sent: [] });
 }
+
+test.for<[string, Use]>([
+  ["getOrSet", (halo, options) => halo.getOrSet("k", () => 1, options)],
+  ["increment", (halo, options) => halo.increment("k", 1, options)],
+  ["append", (halo, options) => halo.append("k", "a", options)],
+  ["touch", (halo, options) => halo.touch("k", add(options, { ttlMs: 1 }))],
+])("%s refuses evictable, which it could not follow", async ([name, use]) => {
+  for (const evictable of [true, false]) await expectRefusal(use, { evictable }, name);
+});
 
 describe.for(ENTRY_POINTS)("%s", ([, valid, use]) => {
   test("accepts its options", async () => {

@@ -31,6 +31,12 @@ describe("an edit", () => {
     expect(edit(changes, WINDOWED)).toEqual({ ...KEPT, expiresAt: 1_000, ...WINDOWS, ifVersion: 7, ...changed });
   });
 
+  test("leaves an evictable value evictable, and any other value kept", () => {
+    expect(edit({ text: "milk" }, { evictable: true }).evictable).toBe(true);
+    expect(edit({ text: "milk" }).evictable).toBeUndefined();
+    expect(create({ text: "1" }).evictable).toBeUndefined();
+  });
+
   test.each([
     ["fixed", { expiresAt: 5 }, { expiresAt: 5 }],
     ["sliding", { expiresAt: 5, slidingMs: 3 }, { slidingMs: 3 }],
