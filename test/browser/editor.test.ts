@@ -103,6 +103,22 @@ describe("the editor", () => {
     }
   });
 
+  test("shows whether a value is evictable, and keeps that", async () => {
+    await halo.getOrSet("loaded", () => 1);
+    await halo.set("order", 1);
+    for (const [key, shown, evictable] of [
+      ["loaded", "evictable", true],
+      ["order", "kept", undefined],
+    ] as const) {
+      await open(key);
+      expect(await page.locator(".key-panel .facts").textContent()).toContain(`Written as${shown}`);
+      await append("Value", "2");
+      await save();
+      const { value, evictable: flag } = await stored(key);
+      expect([value, flag]).toEqual([{ text: "12" }, evictable]);
+    }
+  });
+
   test("keeps what has changed since the listing, and a touch or soft purge since the panel's read", async () => {
     const lifetime = { ttlMs: HOUR_MS, staleWhileRevalidateMs: HOUR_MS };
     await halo.set("user", 1, { tags: ["old"], metadata: "admin" });
