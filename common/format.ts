@@ -1,10 +1,10 @@
 // Pure. The format: one integer for everything that the objects of a cluster must agree on. It covers tables, keys,
-// encodings, checksums, size accounting, state hashes and slots. docs/operate/compatibility.md says when it changes.
+// encodings, checksums, size accounting, state hashes and slots. EXTENDING.md says when it changes.
 
 import { ExpectedError } from "./expected-error.ts";
 
-/** The oldest and the newest format that this release reads and writes. New objects get the oldest. */
-export const FORMATS = { min: 4, max: 4 } as const;
+/** The oldest and the newest format that this release reads. An object stores the newest when it opens. */
+export const FORMATS = { min: 4, max: 5 } as const;
 
 /** Thrown for stored data, or a message, that another release has written and this one cannot interpret. */
 export class UnsupportedFormatError extends ExpectedError {

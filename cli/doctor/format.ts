@@ -16,5 +16,5 @@ export function checkFormat({ shards }: ClusterView): Check {
   const text = formatsText(replicas);
   if (text === undefined) return skip(name, "no replica has reported its format");
   const ranges = new Set(replicas.flatMap(({ format }) => (format ? `${format.min}-${format.max}` : [])));
-  return ranges.size === 1 ? pass(name, text) : warn(name, text, "finish the gradual deployment, or roll it back");
+  return ranges.size === 1 ? pass(name, text) : warn(name, text, "finish the deployment");
 }

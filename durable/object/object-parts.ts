@@ -32,7 +32,7 @@ export const PAUSED_KEY = "paused_until";
 
 /** What the object adds to its context. */
 export interface ObjectPorts {
-  /** The format of the object's storage. */
+  /** The format that the object's storage had when this instance had opened it. */
   readonly format: number;
   /** The name of the object. Undefined in a local cluster if an alarm has started the object. */
   readonly name: string | undefined;

@@ -13,7 +13,7 @@ import { generationIn } from "../../routing/topology/topology.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
 import type { SnapshotCursor } from "../persistence/port/replica-storage.ts";
 import { SqlReplicaStorage } from "../persistence/sql-storage.ts";
-import { storeFormat } from "../persistence/stored-format.ts";
+import { tablesWithFormat } from "../persistence/stored-format.ts";
 import type { Ownership } from "../shard/host/ownership.ts";
 import { completeStandby, emptyStandbyPart, standbyPart, takeOver } from "../shard/standby/takeover.ts";
 import { slotClaims } from "../store/recovered-slots.ts";
@@ -119,7 +119,7 @@ export class StandbyHolder {
 
   #stored(name: string): SqlReplicaStorage {
     const { ownership, storage } = this.#parts;
-    storeFormat(storage);
-    return new SqlReplicaStorage(storage, ownership.bootstrapMembership(parseReplicaName(name)?.shard ?? 0));
+    const membership = ownership.bootstrapMembership(parseReplicaName(name)?.shard ?? 0);
+    return new SqlReplicaStorage(tablesWithFormat(storage), membership);
   }
 }

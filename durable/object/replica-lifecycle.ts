@@ -11,7 +11,7 @@ import { memberId, parseReplicaName } from "../../routing/topology/replica-name.
 import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import { DamagedStorageError } from "../persistence/port/damage.ts";
 import { limitOf } from "../persistence/port/storage-limit.ts";
-import { storeFormat } from "../persistence/stored-format.ts";
+import { tablesWithFormat } from "../persistence/stored-format.ts";
 import type { StandbyBacklog } from "../shard/host/ports.ts";
 import type { ShardReplica } from "../shard/shard-replica.ts";
 import { MalformedBytesError } from "../store/schema/framing.ts";
@@ -181,7 +181,7 @@ export class ReplicaLifecycle {
     const { identity, placement } = this.#locate(name);
     invariant(isReadReplica(identity.replica) || voterGate.isOpen, "only a registered voter runs");
     repairer.assertNoRepair();
-    storeFormat(ctx.storage);
+    const storage = tablesWithFormat(ctx.storage);
     if (isReadReplica(identity.replica)) {
       // Idle expiry may have deleted the topology together with the data.
       if (ctx.storage.kv.get(TOPOLOGY_KEY) === undefined) ctx.storage.kv.put(TOPOLOGY_KEY, ownership.view.topology);
@@ -189,7 +189,7 @@ export class ReplicaLifecycle {
     }
     const host = {
       env,
-      storage: ctx.storage,
+      storage,
       settings,
       ownership,
       topology,

@@ -8,6 +8,7 @@ import type { ReplicaTimers } from "../../common/time/port.ts";
 import { memberId, parseReplicaName } from "../../routing/topology/replica-name.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
 import { limitOf } from "../persistence/port/storage-limit.ts";
+import { tablesWithFormat } from "../persistence/stored-format.ts";
 import type { Ownership } from "../shard/host/ownership.ts";
 import { disposed } from "../wire/disposed.ts";
 import type { ShardRepairReply, ShardRepairRequest } from "../wire/shard-repair.ts";
@@ -101,7 +102,7 @@ export class ShardRepairer {
         );
       });
     const self = { member: memberId(identity), shard, topology: ownership.view.topology };
-    return new ShardRepair(storage, self, request).run(readStandby);
+    return new ShardRepair(tablesWithFormat(storage), self, request).run(readStandby);
   }
 }
 

@@ -3,7 +3,7 @@
 
 import { FORMAT_ADVICE, formatReason, UnsupportedFormatError } from "../../common/format.ts";
 import { log } from "../../common/telemetry/log.ts";
-import { checkFormat } from "./stored-format.ts";
+import { openFormat } from "./stored-format.ts";
 
 export class FormatGate<Content> {
   readonly #ctx: DurableObjectState;
@@ -12,8 +12,8 @@ export class FormatGate<Content> {
   #closedBy: UnsupportedFormatError | undefined;
 
   /**
-   * `start` creates everything that uses the storage. It runs after the format check. If it throws, the next call runs
-   * it again.
+   * `start` creates everything that uses the storage. It runs after `openFormat`. If it throws, the next call runs it
+   * again.
    */
   constructor(ctx: DurableObjectState, start: (format: number) => Content) {
     this.#ctx = ctx;
@@ -29,7 +29,7 @@ export class FormatGate<Content> {
   enter(): Content {
     if (this.#closedBy !== undefined) throw this.#closedBy;
     try {
-      this.#content ??= this.#start(checkFormat(this.#ctx.storage));
+      this.#content ??= this.#start(openFormat(this.#ctx.storage));
       return this.#content;
     } catch (error) {
       throw error instanceof UnsupportedFormatError ? this.close(error) : error;

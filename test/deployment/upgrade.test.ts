@@ -8,7 +8,7 @@ import { sweep } from "../support/effort.ts";
 import { dumpDatabase } from "../support/platform/database-dump.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { type Edit, type Release, releaseWith, THIS_RELEASE } from "../support/platform/isolate.ts";
-import { KNOWS_FIELD, NEXT_RELEASE_EDITS, PACKS } from "../support/platform/next-release.ts";
+import { KNOWS_FIELD, NEXT_RELEASE_EDITS, PACKS, withFormats } from "../support/platform/next-release.ts";
 
 const THREE = { HALO_SHARDS: "1", HALO_REPLICAS: "3", HALO_BALANCE: "round-robin" };
 const ONE = { ...THREE, HALO_REPLICAS: "1" };
@@ -18,9 +18,9 @@ const ENCODES = "function encodeBatch(batch) {";
 
 const NEXT = releaseWith(...NEXT_RELEASE_EDITS);
 
-/** Has finalized its upgrade: its objects have format 5, another checksum and another table. */
+/** Has finalized its upgrade: its objects have format 6, another checksum and another table. */
 const FINALIZED = releaseWith(
-  ["FORMATS = { min: 4, max: 4 }", "FORMATS = { min: 5, max: 5 }"],
+  withFormats(6, 6),
   ["return hashBytes(data, place +", "return hashBytes(data, 1 + place +"],
   ["CREATE TABLE IF NOT EXISTS meta", "CREATE TABLE IF NOT EXISTS later (id INTEGER); CREATE TABLE IF NOT EXISTS meta"],
 );
@@ -136,25 +136,25 @@ test("status and doctor show the formats that the replicas support", () =>
       await cluster.operator.shards();
       return checkFormat(await cluster.operator.admin.cluster());
     };
-    expect(await check()).toMatchObject({ verdict: "pass", text: "4 (code supports format 4) on 3 replicas" });
+    expect(await check()).toMatchObject({ verdict: "pass", text: "5 (code supports formats 4 to 5) on 3 replicas" });
     deploy(cluster, NEXT, /:r0:/);
     expect(await check()).toMatchObject({
       verdict: "warn",
-      text: expect.stringMatching(/formats 4 to 5\) on 1 replica; .* on 2 replicas/),
+      text: expect.stringMatching(/^5 .*formats 4 to 6\) on 1 replica; .* on 2 replicas/),
     });
   }));
 
 describe("data of a format that this release does not support", () => {
-  const EARLIER = releaseWith(["FORMATS = { min: 4, max: 4 }", "FORMATS = { min: 3, max: 3 }"]);
+  const EARLIER = releaseWith(withFormats(3, 3));
   const UNVERSIONED = releaseWith(
-    ["kv.put(FORMAT_KEY, FORMATS.min)", ";"],
-    ["const format = kv.get(FORMAT_KEY);", "const format = 4;"],
+    ["kv.put(FORMAT_KEY, WRITTEN_FORMAT)", ";"],
+    ["const format = kv.get(FORMAT_KEY);", "const format = 5;"],
   );
 
   test.each(
     sweep([
       ["an earlier format", EARLIER, "the stored data has format 3"],
-      ["a later format", FINALIZED, "the stored data has format 5"],
+      ["a later format", FINALIZED, "the stored data has format 6"],
       ["no format", UNVERSIONED, "the stored data has no format number"],
     ]),
   )("is refused and left unchanged: %s", (_, release, reason) =>
@@ -189,7 +189,7 @@ describe("data of a format that this release does not support", () => {
       }
       await time.pass(3_600_000);
       expect(databases(cluster).slice(0, before.length)).toEqual(before);
-      expect(logged(cluster, "unsupported_format")[0]).toMatch(/supports format 4.*deploy the release/);
+      expect(logged(cluster, "unsupported_format")[0]).toMatch(/supports formats 4 to 5.*deploy the release/);
 
       deploy(cluster, release);
       expect(await halo.get("k")).toBe("value");

@@ -1,14 +1,20 @@
 // The edits of the bundle that imitate the next release.
 
+import { FORMATS } from "../../../common/format.ts";
 import type { Edit } from "./isolate.ts";
 
-export const SUPPORTS_5: Edit = ["FORMATS = { min: 4, max: 4 }", "FORMATS = { min: 4, max: 5 }"];
+/** Makes a release read these formats, and store the newest of them. */
+export function withFormats(min: number, max: number): Edit {
+  return [`FORMATS = { min: ${FORMATS.min}, max: ${FORMATS.max} }`, `FORMATS = { min: ${min}, max: ${max} }`];
+}
+
 export const KNOWS_FIELD: Edit = ["replacedTags: optional(TAGS)", "replacedTags: optional(TAGS), hint: optional(TAGS)"];
 export const PACKS = "function pack(message) {";
 
 /** Follows the rules: it knows a new format and a new field, writes neither, and adds hints to its messages. */
 export const NEXT_RELEASE_EDITS: readonly Edit[] = [
-  SUPPORTS_5,
+  withFormats(FORMATS.min, FORMATS.max + 1),
+  ["WRITTEN_FORMAT = FORMATS.max", `WRITTEN_FORMAT = ${FORMATS.max}`],
   KNOWS_FIELD,
   ["v: MESSAGE_VERSION, from: this.#from", "v: MESSAGE_VERSION, hint: true, from: this.#from"],
   [PACKS, `${PACKS} if (message.v !== undefined) message = { ...(message), hints: { hint: true } };`],
