@@ -1,5 +1,5 @@
-// A shard that is too small for an import accepts each value, and evicts earlier ones. No reply to the import shows
-// that.
+// A shard that is too small for an import makes room by evicting the evictable values that it has accepted earlier.
+// No reply to the import shows that.
 
 import type { Home } from "../../routing/regions/homes.ts";
 import { namespacesSchema } from "../../worker/admin/admin-schemas.ts";

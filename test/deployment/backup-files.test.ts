@@ -166,7 +166,8 @@ test("an import that reaches a quota says that it is incomplete", async () => {
 test.runIf(IS_FULL_EFFORT)(
   "an import warns if the cluster has evicted its values, and not after the cluster has grown",
   async () => {
-    for (let at = 0; at < 40; at++) await cluster.halo.namespace("a").set(`key ${at}`, "x".repeat(50_000));
+    for (let at = 0; at < 40; at++)
+      await cluster.halo.namespace("a").set(`key ${at}`, "x".repeat(50_000), { evictable: true });
     await exportTo("--force");
     const HALO_NAMESPACES = JSON.stringify({ a: { quotaBytesPerShard: 1_500_000 } });
     cluster = platform.deploy({ ...SMALL, HALO_SHARDS: "1-3", HALO_NAMESPACES });
@@ -272,4 +273,14 @@ test("--force does not replace an export of KV data if --format is forgotten", a
   for (const _night of [1, 2]) expect((await exportTo(...args, "--format", "wrangler")).stdout).toContain("1 entry");
   expect(await exportTo(...args)).toMatchObject(refused(EXIT.conflict, "is an export of KV data"));
   expect(JSON.parse(await textOf(file))).toHaveLength(1);
+});
+
+test("Wrangler's format has no evictable values, so its import replaces one with a kept value", async () => {
+  const kv = cluster.halo.namespace("kv.bulk");
+  await kv.set("key", "old", { evictable: true });
+  await writeFile(file, JSON.stringify([{ key: "key", value: "1", evictable: true }]));
+  expect((await importFrom("-n", "bulk")).stderr).toContain("ignoring the fields evictable");
+  const entries = (await cluster.operator.export()).split("\n").filter((line) => line.includes('"kv.bulk"'));
+  expect(entries.map((line) => JSON.parse(line))).toEqual([expect.objectContaining({ key: "key", value: "MQ==" })]);
+  expect(entries[0]).not.toContain("evictable");
 });

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { httpCache } from "../../client/adapters/http.ts";
 import type { SetOptions } from "../../client/index.ts";
 import * as limits from "../../common/keys/limits.ts";
-import { withCluster } from "../support/platform/fixture.ts";
+import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 
 const { TIME_MS_MAX, TTL_MS_MAX } = limits;
 const SMALL = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" };
@@ -16,6 +16,7 @@ const EXTREMES: Readonly<Record<string, SetOptions>> = {
   longest: { ttlMs: TTL_MS_MAX, ...WINDOWS },
   stale: { ttlMs: 1, staleIfErrorMs: TTL_MS_MAX },
   sliding: { slidingMs: TTL_MS_MAX },
+  evictable: { evictable: true },
   tags: { tags: Array.from({ length: limits.TAGS_MAX }, (_, at) => `İ,"${at}`) },
   metadata: { metadata: "m".repeat(limits.METADATA_BYTES_MAX), sourceVersion: Number.MAX_SAFE_INTEGER },
   ["\0\n\u2028".padEnd(limits.KEY_BYTES_MAX - 2, '"')]: {},
@@ -27,6 +28,20 @@ function entriesOf(file: string): readonly object[] {
   return lines
     .map((line) => JSON.parse(line))
     .map((entry) => ({ ...entry, version: 0, modifiedMs: 0, expiresMs: entry.slidingMs ?? entry.expiresMs }));
+}
+
+function evictableLines(file: string): readonly string[] {
+  const lines = file
+    .trimEnd()
+    .split("\n")
+    .map((line) => JSON.parse(line));
+  return lines.filter(({ evictable }) => evictable === true).map(({ type, key }) => `${type} ${key}`);
+}
+
+async function keptBytesOf({ operator }: Cluster): Promise<number> {
+  await operator.shards();
+  const [shard] = (await operator.admin.cluster()).shards;
+  return Number(shard?.capacity?.keptBytes);
 }
 
 test("values at every limit are restored as they were, although their namespace has a default lifetime", async () => {
@@ -64,3 +79,23 @@ test("a restored response keeps its age, and its stale window does not begin aga
     await time.pass(1_810_000);
     expect(await visit(3_600, 503)).toEqual([200, 60]);
   }));
+
+test("a restore keeps values evictable or kept, and also their parts", async () => {
+  const large = "x".repeat(limits.PART_BYTES_MAX + 1);
+  const { file, keptBytes } = await withCluster(SMALL, async (cluster) => {
+    for (const [size, value] of Object.entries({ small: "x", large })) {
+      await cluster.halo.set(`kept ${size}`, value);
+      await cluster.halo.getOrSet(`loaded ${size}`, () => value);
+    }
+    return { file: await cluster.operator.export(), keptBytes: await keptBytesOf(cluster) };
+  });
+  const loaded = ["part loaded large", "part loaded large", "entry loaded large", "entry loaded small"];
+  expect(evictableLines(file)).toEqual(loaded);
+  await withCluster(SMALL, async (cluster) => {
+    await cluster.operator.import(file);
+    expect(evictableLines(await cluster.operator.export())).toEqual(loaded);
+    // An export takes the flag of a part from its entry, so only the shard's count shows a part that has lost it.
+    expect(Math.abs((await keptBytesOf(cluster)) - keptBytes)).toBeLessThan(10_000);
+    expect(Math.floor(keptBytes / large.length)).toBe(1);
+  });
+});

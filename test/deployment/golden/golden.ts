@@ -8,10 +8,14 @@ import { type DatabaseDump, dumpDatabase, restoreDatabase } from "../../support/
 import { isRunner, ORIGIN, TOKEN, type Variables } from "../../support/platform/deployment.ts";
 import type { Cluster } from "../../support/platform/fixture.ts";
 import type { ClassName } from "../../support/platform/isolate.ts";
+import { scoped, tokensVariable } from "../../unit/worker/access/tokens.ts";
 import { FEATURES, lifetimes } from "../features.ts";
 import { DAY_MS, HOUR_MS } from "../stored-markers.ts";
 
+const END_USER = scoped("ada", { scopes: ["read", "write"], prefixes: ["ada:"] });
+
 export const VARIABLES: Variables = {
+  ...tokensVariable(END_USER),
   HALO_SHARDS: "2",
   HALO_REPLICAS: "3",
   HALO_HOME: "weur,oc",
@@ -40,6 +44,11 @@ export const fileOf = (set: string, ending: string) => new URL(`format-${set}.${
 
 export function readGolden(set: string): Golden {
   return JSON.parse(brotliDecompressSync(readFileSync(fileOf(set, "json.br"))).toString());
+}
+
+/** The file that the CLI of format 4 has exported from the set "4-compacted". It has both homes, and values in parts. */
+export function readGoldenExport(): string {
+  return brotliDecompressSync(readFileSync(fileOf("4-compacted", "export.ndjson.br"))).toString();
 }
 
 export function writeGolden(set: string, golden: Golden): void {
@@ -84,10 +93,21 @@ export async function recordCluster(cluster: Cluster): Promise<Golden> {
   await readSlidingValue(cluster);
   await leaveGarbage(cluster);
   await compact(cluster);
-  const further = { lifetimes, fills, "many keys": manyKeys, "deleted namespace": purgeAll };
+  const further = {
+    lifetimes,
+    fills,
+    "evictable values": evictableValues,
+    "many keys": manyKeys,
+    "deleted namespace": purgeAll,
+  };
   const features = Object.entries({ ...FEATURES, ...further });
   const namespaces = features.map(([name]) => name.replaceAll(" ", "-"));
   for (const [name, write] of features) await write(halo.namespace(name.replaceAll(" ", "-")));
+  await new Halo({ url: ORIGIN, token: END_USER.token, fetch: (url, init) => deployment.fetch(url, init) }).set(
+    "ada:cart",
+    "v",
+    text,
+  );
   await abortTransaction(cluster);
   const { version: versionInOtherHome } = await halo.at("oc").set("name", "oc", { tags: ["names"] });
   const slots = [...(await operator.slots()).entries()].flatMap(([slot, shard]) => (shard === 0 ? [slot] : []));
@@ -126,6 +146,16 @@ const manyKeys = (halo: Halo) =>
 async function fills(halo: Halo): Promise<void> {
   await halo.getOrSet("inline", () => "loaded", text);
   await halo.getOrSet("parts", () => "loaded ".repeat(160_000), text);
+}
+
+/** Leaves values whose flag was set, kept and cleared, also by a transaction. */
+async function evictableValues(halo: Halo): Promise<void> {
+  const options = { evictable: true };
+  await halo.transaction({ onSuccess: KEYS.map((key) => op.set(key, key, text, options)) });
+  await halo.touch("a", { ttlMs: DAY_MS });
+  await halo.append("b", "kept");
+  await halo.set("c", "kept", text);
+  await halo.delete("d");
 }
 
 /**

@@ -1,7 +1,8 @@
 // Pure. Recognises the lines of an export file (format.ts) and computes the digest over them. The schemas are in
 // another file, so that the CLI can check a file without loading zod.
 
-export const FORMAT_VERSION = 1;
+/** Version 2 has the field `evictable`. A file may have segments of both versions, if its export was resumed. */
+export const FORMAT_VERSION = 2;
 
 /**
  * The longest line. It has room for a value of 1 MiB in base64, with the longest key and metadata and every character
