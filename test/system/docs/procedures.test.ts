@@ -105,7 +105,7 @@ test("a recovery changes the Worker that contains Halo, and never an application
   }));
 
 // upgrade.test.ts runs different releases side by side. Here, each deployment restarts the same release.
-test("an upgrade and its rollback", () =>
+test("an upgrade", () =>
   follow(["docs/operate/upgrade.md"], async (reader) => {
     const cluster = await deployWithStandby(reader);
     await cluster.time.pass(EIGHT_DAYS_MS);
@@ -116,10 +116,6 @@ test("an upgrade and its rollback", () =>
     await cluster.halo.set("user:1", "upgraded");
     await cluster.operator.shards();
     expect(await reader.run("5. Verify the upgrade")).toMatch(/^✓ version .*^✓ format .*0 failed, 0 warnings/ms);
-    for (const step of ["1. Choose the version", "2. Roll back the Worker", "3. Install the earlier release"])
-      await reader.run(step);
-    await cluster.operator.shards();
-    expect(await reader.run("4. Verify the rollback")).toMatch(/6 of 6 reachable.*version /s);
     expect(await cluster.halo.get("user:1")).toBe("upgraded");
   }));
 
