@@ -1,5 +1,5 @@
 // Pure. The settings of namespaces (HALO_NAMESPACES), and their effect on a write. By default, a namespace accepts
-// every value that a shard accepts, values never expire, and they may be evicted.
+// every value that a shard accepts, and values never expire. Only those that were written as evictable are evicted.
 
 import { isAnonymousNamespace } from "../common/keys/anonymous-namespace.ts";
 import { isSystemKey, namespaceOf } from "../common/keys/keyspace.ts";
@@ -19,8 +19,7 @@ export interface NamespaceSettings {
    */
   readonly spareBytesMax?: number | undefined;
   /**
-   * Whether entries may be evicted. If false, a write to a full namespace is rejected. Default: true, except in the
-   * namespaces of `halo-cache/kv`. By default, an anonymous namespace evicts only to stay within its own quota.
+   * True: all values may be evicted. False: none. Absent: see `evictionOf`.
    */
   readonly evict?: boolean | undefined;
   /** How the edge chooses a replica if several may answer. */
@@ -31,14 +30,22 @@ export type Namespaces = ReadonlyMap<string, NamespaceSettings>;
 
 export const NO_NAMESPACES: Namespaces = new Map();
 
-/** Whether a full shard may evict the namespace's entries. */
-export function isEvictableNamespace(namespaces: Namespaces, namespace: string): boolean {
-  return namespaces.get(namespace)?.evict ?? !(isKVNamespace(namespace) || isAnonymousNamespace(namespace));
+/** The limit that an eviction is to keep: the shard's storage budget, or the quota of the value's own namespace. */
+export type Limit = "budget" | "quota";
+
+/** Which values of a namespace may be evicted. `flagged`: those that were written as evictable. */
+export type Eviction = "all" | "flagged" | "none";
+
+export function evictionOf(namespaces: Namespaces, namespace: string, limit: Limit): Eviction {
+  const evict = namespaces.get(namespace)?.evict;
+  if (evict !== undefined) return evict ? "all" : "none";
+  if (isAnonymousNamespace(namespace)) return limit === "quota" ? "all" : "none";
+  return isKVNamespace(namespace) ? "none" : "flagged";
 }
 
-/** Whether the namespace evicts its own entries to stay within its quota. */
-export function evictsForQuota(namespaces: Namespaces, namespace: string): boolean {
-  return namespaces.get(namespace)?.evict ?? !isKVNamespace(namespace);
+/** Whether a full shard may evict any values of the namespace. */
+export function isEvictableNamespace(namespaces: Namespaces, namespace: string): boolean {
+  return evictionOf(namespaces, namespace, "budget") !== "none";
 }
 
 /** Adds the namespace's default lifetime if `written` has none. */

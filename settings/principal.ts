@@ -25,6 +25,8 @@ export interface Principal {
   readonly scopes: ReadonlySet<Scope>;
   /** The homes that the principal may use. Each of its requests must then select one. If absent, all are allowed. */
   readonly homes?: readonly string[] | undefined;
+  /** Whether the sender is a user of the application, who may fill only END_USER_SHARE of each limit with kept data. */
+  readonly isEndUser: boolean;
   /** Whether the key, lock or limit is within the allowed namespaces and prefixes. */
   allows(namespace: string, key: string): boolean;
   /** Whether every key that starts with `prefix` is allowed. An empty prefix stands for the whole namespace. */
@@ -51,7 +53,7 @@ export interface Permissions {
  * A token that names neither namespaces nor prefixes reaches all keys. A token that names only prefixes typically
  * belongs to an end user, and has two restrictions:
  *
- * - It reaches only evictable namespaces. In any other namespace, it could fill a shard permanently.
+ * - It does not reach the namespaces that never evict. They hold the application's own data, such as sessions.
  * - It may use locks and rate limits only in the default namespace, because they are never evicted, and each namespace
  *   has its own share for them.
  */
@@ -63,8 +65,9 @@ export function principalWith(permissions: Permissions, settings: Namespaces): P
     isInNamespaces(namespace) && (prefixes === undefined || prefixes.some((prefix) => text.startsWith(prefix)));
   const allowsLocks = (namespace: string) =>
     namespaces !== undefined || prefixes === undefined || namespace === DEFAULT_NAMESPACE;
+  const isEndUser = kind === "signed_token" || prefixes !== undefined;
   // The same check serves for keys and for prefixes: if a prefix is allowed, so is every key that starts with it.
-  return { id, kind, scopes: new Set(scopes), homes, allows: isWithin, allowsPrefix: isWithin, allowsLocks };
+  return { id, kind, scopes: new Set(scopes), homes, isEndUser, allows: isWithin, allowsPrefix: isWithin, allowsLocks };
 }
 
 /** A principal with access to exactly one key. */
@@ -73,6 +76,7 @@ export function principalOfKey(id: string, scope: Scope, namespace: string, key:
   return {
     id,
     kind: "signed_url",
+    isEndUser: true,
     scopes: new Set([scope]),
     allows,
     allowsPrefix: () => false,
@@ -83,6 +87,7 @@ export function principalOfKey(id: string, scope: Scope, namespace: string, key:
 export const ROOT: Principal = {
   id: "root",
   kind: "root",
+  isEndUser: false,
   scopes: new Set(SCOPES),
   allows: () => true,
   allowsPrefix: () => true,

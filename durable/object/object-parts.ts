@@ -43,6 +43,8 @@ export interface ObjectPorts {
   readonly refused: (reason: string) => void;
   /** Tells whether the disk is nearly full. Undefined if the host cannot see its disk. */
   readonly isDiskFull: (() => boolean) | undefined;
+  /** As in `ShardReplicaPorts`. */
+  readonly volumeShare: (() => number) | undefined;
 }
 
 export type ObjectParts = Readonly<ReturnType<typeof assembleObject>>;

@@ -198,6 +198,7 @@ export class ReplicaLifecycle {
       standbyBacklog: standbyAlarm.pending,
       restart: (error: unknown) => this.#restart(error),
       isDiskFull: ports.isDiskFull,
+      volumeShare: ports.volumeShare,
       messageRefused: ports.refused,
       scheduleStandbySync: (backlog: StandbyBacklog, afterMs: number) =>
         this.inBackground(standbyAlarm.schedule({ name, ...backlog }, timers.now() + afterMs)),

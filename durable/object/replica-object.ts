@@ -50,6 +50,7 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
           halt: (error) => this.#gate.close(error),
           refused: (reason) => this.#logRefusal(reason),
           isDiskFull: this.isDiskFull?.bind(this),
+          volumeShare: this.volumeShare?.bind(this),
         }),
     );
   }
@@ -60,6 +61,9 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
 
   /** Whether the disk is nearly full. Only a host that can see its disk defines this, such as the container. */
   protected isDiskFull?(): boolean;
+
+  /** The share of their space on that disk that all replicas use. */
+  protected volumeShare?(): number;
 
   async ask(call: EdgeCall, packed: Packed): Promise<Packed> {
     const request = unpack<ShardHeader>(packed);

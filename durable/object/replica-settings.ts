@@ -2,6 +2,7 @@
 
 import { databaseBytesMaxOf, PROXY_SHARE, storageBudgetOf } from "../../common/keys/budget.ts";
 import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
+import { shardsOnPlan } from "../../settings/cluster.ts";
 import { type Namespaces, NO_NAMESPACES } from "../../settings/namespace-settings.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
 import { timingFor } from "../raft/config.ts";
@@ -20,6 +21,7 @@ export function replicaSettings(
     storage: {
       storageBytesMax: budget,
       databaseBytesMax: databaseBytesMaxOf(settings.HALO_PLAN),
+      shardsOnPlan: settings.HALO_PLAN === "free" ? shardsOnPlan(settings) : undefined,
       namespaces: namespacesOf(settings, budget),
     },
   };
@@ -31,5 +33,5 @@ function namespacesOf(settings: ObjectSettings, budget: number): Namespaces {
   if (settings.HALO_ORIGIN === undefined) return namespaces;
   const given = namespaces.get(PROXY_NAMESPACE);
   const spareBytesMax = given?.quotaBytesPerShard === undefined ? budget * PROXY_SHARE : budget;
-  return new Map(namespaces).set(PROXY_NAMESPACE, { ...given, spareBytesMax });
+  return new Map(namespaces).set(PROXY_NAMESPACE, { ...given, evict: given?.evict ?? true, spareBytesMax });
 }

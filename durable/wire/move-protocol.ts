@@ -45,6 +45,8 @@ export interface NamespaceSize {
   readonly bytes: number;
   /** The part of `bytes` that is in locks and rate limits. */
   readonly pinnedBytes: number;
+  /** The part of `bytes` that was written as evictable. Absent: 0. */
+  readonly evictableBytes?: number | undefined;
 }
 
 export type MoveReply =

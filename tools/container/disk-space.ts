@@ -7,6 +7,8 @@ export const MIB = 1024 * 1024;
  * MiB, because a length changes atomically, and needs no space on a full volume.
  */
 export const LOW_DISK_FILE = "low-disk";
+/** This file exists while the replicas use END_USER_SHARE of their space or more. Its length is that share in percent. */
+export const USED_DISK_FILE = "used-disk";
 export const DISK_CHECK_MS = 250;
 
 /**
@@ -28,6 +30,16 @@ const FREE_SHARE = 1 / 8;
 export function reserveOf(volumeBytes: number, replicas: number): number {
   const workingBytes = Math.min(replicas * WORKING_BYTES, RESERVE_SHARE_MAX * volumeBytes);
   return Math.max(workingBytes, Math.min(RESERVE_BYTES, RESERVE_SHARE * volumeBytes));
+}
+
+/**
+ * The percentage of their space that the replicas' files use. Their space is what they have, and what is free beyond the
+ * reserve. So the files of other programs on a large disk do not count against them.
+ */
+export function usedPercentOf(replicaBytes: number, freeBytes: number, reserveBytes: number): number {
+  return replicaBytes === 0
+    ? 0
+    : Math.floor((100 * replicaBytes) / (replicaBytes + Math.max(0, freeBytes - reserveBytes)));
 }
 
 /** The part of each replica's working space that the volume no longer has. */

@@ -1,7 +1,7 @@
 // The container's replica: Halo's own, which also knows whether the volume is nearly full (disk-watch.ts).
 
 import { ReplicaObject } from "../../durable/index.ts";
-import { DISK_CHECK_MS, hasFreePages, LOW_DISK_FILE, MIB } from "./disk-space.ts";
+import { DISK_CHECK_MS, hasFreePages, LOW_DISK_FILE, MIB, USED_DISK_FILE } from "./disk-space.ts";
 
 /** Bindings of runtime-config.ts: the directory of all databases, and the name of the replicas' folder in it. */
 interface DiskBindings {
@@ -20,6 +20,8 @@ export class HaloReplica extends ReplicaObject {
   #checkedMs = Number.NEGATIVE_INFINITY;
   /** The last check that found the volume nearly full, with the size of this object's database file. */
   #low: { readonly checkedMs: number; readonly fileBytes: number; readonly shortfallBytes: number } | undefined;
+  /** The share that the last check found in USED_DISK_FILE, with the size of this object's database file. */
+  #used: { readonly share: number; readonly fileBytes: number } | undefined;
 
   protected override isDiskFull(): boolean {
     if (Date.now() >= this.#checkedMs + DISK_CHECK_MS) {
@@ -28,6 +30,12 @@ export class HaloReplica extends ReplicaObject {
     }
     if (this.#low === undefined || this.#low.checkedMs < hadSpaceMs) return false;
     return !hasFreePages(this.#low.fileBytes, this.ctx.storage.sql.databaseSize, this.#low.shortfallBytes);
+  }
+
+  /** A file never shrinks, so its free pages do not count. Each write calls `isDiskFull`, which keeps the result fresh. */
+  protected override volumeShare(): number {
+    if (this.#used === undefined) return 0;
+    return this.#used.share * Math.min(1, this.ctx.storage.sql.databaseSize / this.#used.fileBytes);
   }
 
   /** Waits for a check of the volume, because an instance that this call has woken has no result yet. */
@@ -42,11 +50,11 @@ export class HaloReplica extends ReplicaObject {
     const { DATABASES, REPLICA_FOLDER } = this.env as DiskBindings;
     const head = (file: string) => DATABASES.fetch(`http://databases/${file}`, { method: "HEAD" });
     const lengthOf = ({ headers }: Response) => Number(headers.get("Content-Length"));
-    const marker = await head(LOW_DISK_FILE);
-    if (marker.ok) {
-      const file = await head(`${REPLICA_FOLDER}/${this.ctx.id}.sqlite`);
-      this.#low = { checkedMs, fileBytes: lengthOf(file), shortfallBytes: lengthOf(marker) * MIB };
-    } else hadSpaceMs = Math.max(hadSpaceMs, checkedMs);
+    const [marker, used] = await Promise.all([head(LOW_DISK_FILE), head(USED_DISK_FILE)]);
+    const fileBytes = marker.ok || used.ok ? lengthOf(await head(`${REPLICA_FOLDER}/${this.ctx.id}.sqlite`)) : 0;
+    if (marker.ok) this.#low = { checkedMs, fileBytes, shortfallBytes: lengthOf(marker) * MIB };
+    else hadSpaceMs = Math.max(hadSpaceMs, checkedMs);
+    this.#used = used.ok ? { share: lengthOf(used) / 100, fileBytes } : undefined;
     return marker.ok;
   }
 }

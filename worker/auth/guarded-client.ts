@@ -26,7 +26,7 @@ export function lacks(scope: Scope): Forbidden {
   return { status: "forbidden", reason: `the token lacks the scope ${scope}` };
 }
 
-type Permissions = Pick<Principal, "id" | "scopes" | "allows" | "allowsPrefix" | "allowsLocks">;
+type Permissions = Pick<Principal, "id" | "scopes" | "isEndUser" | "allows" | "allowsPrefix" | "allowsLocks">;
 
 /**
  * Returns a client that checks each request. `changing`: the scope that is needed to change a key. It is `purge` for
@@ -44,13 +44,15 @@ export function guardedClient(
   // they have a reserved share.
   const owner = principal.scopes.has("admin") ? undefined : principal.id;
   const owned = <T extends object>(asked: T): T => (owner === undefined ? asked : { ...asked, owner });
+  const ofCaller = <M extends KeyMutation>(mutation: M): M =>
+    owned(principal.isEndUser && mayAddBytes(mutation) ? { ...mutation, isEndUser: true } : mutation);
   const onOperation = (operation: BatchOperation | KeyMutation) => operationRefusal(onKey, changing, operation);
   return {
     breakers: () => client.breakers(),
     read: async (read) => onKey("read", read.key) ?? client.read(read),
-    write: async (mutation, options) => onOperation(mutation) ?? client.write(owned(mutation), options),
+    write: async (mutation, options) => onOperation(mutation) ?? client.write(ofCaller(mutation), options),
     batch(operations, options) {
-      const withOwner = operations.map((operation) => (operation.kind === "get" ? operation : owned(operation)));
+      const withOwner = operations.map((operation) => (operation.kind === "get" ? operation : ofCaller(operation)));
       return guardedBatch(client, withOwner, options, onOperation);
     },
     // While one caller loads a value, all other readers wait until that caller writes it. So the caller must be allowed
@@ -70,6 +72,10 @@ export function guardedClient(
       return client.purge(scopes, isSoft, owner, id);
     },
   };
+}
+
+function mayAddBytes(mutation: KeyMutation): boolean {
+  return commandOf(mutation).growthsOf(mutation).length > 0;
 }
 
 /**

@@ -1,9 +1,13 @@
-// Lets a leader collect garbage before it says that a quota or the budget is full. The counters include dead rows, and a
-// leader that has just woken has not searched for them. It waits at most once in a leadership. Platform-free.
+// Lets a leader collect garbage before it says that a limit is reached, or asks for a split. The counters include dead
+// rows, and only a pass of garbage collection finds them. Platform-free.
+//
+// Writes wait for such a pass. Its result then stands for a while, so that a shard which is really full answers
+// promptly, and spends little time on passes.
 
 import { PART_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type { Store } from "../../store/store.ts";
 import type { Ports } from "../host/replica-options.ts";
+import { NamespaceBytes } from "./namespace-bytes.ts";
 
 /**
  * How long writes wait for the collection at most. A client pauses at least this long after the retryable refusal, so
@@ -12,43 +16,77 @@ import type { Ports } from "../host/replica-options.ts";
  */
 export const COLLECTION_WAIT_MS = 1_000;
 
+/**
+ * The next wait begins this many times the length of the last one after that one, at the earliest. So a wait that was
+ * long enough to send clients away is followed by their retries, and not by another wait.
+ */
+const PAUSE_FACTOR = 20;
+/** The shortest pause, in which the writes that have waited in their requests get their answers (eviction-wait.ts). */
+const PAUSE_MS_MIN = 200;
+
+/** What a whole pass of garbage collection has found. */
+export interface Collected {
+  /** The store's revision when the pass began. */
+  readonly revision: number;
+  /** When the next of the rows that it has left can be removed, at the earliest. */
+  readonly nextDeadMs: number;
+  readonly hasParts: boolean;
+}
+
 type CollectionWaitDeps = Ports<"timers"> & { readonly store: Store };
 
 export class CollectionWait {
   readonly #deps: CollectionWaitDeps;
-  #isCollected = false;
-  /** When the wait of this leadership began. Undefined: no write has needed one. */
+  /** The last pass of this leadership. */
+  #last: Collected | undefined;
+  /** When the next wait may begin. */
+  #pausedUntilMs = Number.NEGATIVE_INFINITY;
+  /** When the wait began whose pass has not ended yet. Undefined: there is none. */
   sinceMs: number | undefined;
+  /** The kept bytes in parts that no value names any more. The garbage collector counts them during their grace time. */
+  readonly orphans = new NamespaceBytes();
 
   constructor(deps: CollectionWaitDeps) {
     this.#deps = deps;
   }
 
   leadershipChanged(): void {
-    this.#isCollected = false;
+    this.#last = undefined;
+    this.#pausedUntilMs = Number.NEGATIVE_INFINITY;
     this.sinceMs = undefined;
   }
 
   get isWaiting(): boolean {
-    if (this.#isCollected || this.sinceMs === undefined) return false;
-    return Math.abs(this.#deps.ports.timers.now() - this.sinceMs) < COLLECTION_WAIT_MS;
-  }
-
-  /** Begins the wait if the shard may hold dead rows. Returns whether writes must wait now. */
-  maybeWait(): boolean {
-    const { usage, shardMetadata } = this.#deps.store;
-    // The parts of abandoned uploads have no counter. The shard may hold some if it has the bytes of one full part,
-    // because each upload begins with one.
-    const mayHoldDead = usage.expiring + shardMetadata.purges > 0 || usage.bytes >= PART_BYTES_MAX;
-    if (mayHoldDead && !this.#isCollected) this.sinceMs ??= this.#deps.ports.timers.now();
-    return this.isWaiting;
+    return this.sinceMs !== undefined && Math.abs(this.#deps.ports.timers.now() - this.sinceMs) < COLLECTION_WAIT_MS;
   }
 
   /**
-   * Called after a pass of garbage collection, which ends the wait. A pass may also end just before the first refusal.
-   * Such a pass makes the wait unnecessary only if it has left no dead rows.
+   * Begins a wait if the shard may hold dead rows. Returns whether writes must wait now. `mayHaveNewParts`: parts were
+   * written since the last pass began.
    */
-  passEnded(hasLeftDead: boolean): void {
-    this.#isCollected ||= this.sinceMs !== undefined || !hasLeftDead;
+  maybeWait(mayHaveNewParts: boolean): boolean {
+    const nowMs = this.#deps.ports.timers.now();
+    if (nowMs >= this.#pausedUntilMs && this.#mayHoldDead(nowMs, mayHaveNewParts)) this.sinceMs ??= nowMs;
+    return this.isWaiting;
+  }
+
+  /** Called after a pass of garbage collection, which ends the wait. */
+  passEnded(collected: Collected): void {
+    this.#last = collected;
+    if (this.sinceMs === undefined) return;
+    const nowMs = this.#deps.ports.timers.now();
+    const waitedMs = Math.min(nowMs - this.sinceMs, COLLECTION_WAIT_MS);
+    this.#pausedUntilMs = nowMs + Math.max(PAUSE_MS_MIN, PAUSE_FACTOR * waitedMs);
+    this.sinceMs = undefined;
+  }
+
+  #mayHoldDead(nowMs: number, mayHaveNewParts: boolean): boolean {
+    const { revision, shardMetadata, usage } = this.#deps.store;
+    const last = this.#last;
+    if (last !== undefined && last.revision === revision && nowMs < last.nextDeadMs) return false;
+    // Parts without a value have no counter. The shard may hold some if it has the bytes of one full part, because each
+    // upload begins with one.
+    const mayHoldParts = (mayHaveNewParts || last?.hasParts !== false) && usage.bytes >= PART_BYTES_MAX;
+    return usage.expiring + shardMetadata.purges > 0 || mayHoldParts;
   }
 }

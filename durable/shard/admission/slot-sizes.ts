@@ -1,4 +1,4 @@
-// Pure. Finds out how much of a shard's unevictable data a split could divide. Keys with the same hash tag share a slot,
+// Pure. Finds out how much of a shard's kept data a split could divide. Keys with the same hash tag share a slot,
 // and no split divides a slot. The store has no counter for each slot, so a pass of garbage collection counts the rows,
 // and later writes are added. Deletions count only at the next pass. So the result may be too high, but never too low.
 
@@ -18,7 +18,7 @@ export class SlotSizes {
   /** Whether a decision rests on the result, so that passes should keep it fresh. */
   isRecountWanted = false;
 
-  /** How the unevictable data is spread over slots. Undefined if that is unknown, or if the shard has no such data. */
+  /** How the kept data is spread over slots. Undefined if that is unknown, or if the shard has no such data. */
   get spread(): SlotSpread | undefined {
     let [largestSlot, largestBytes, allBytes] = [0, 0, 0];
     for (const [slot, bytes] of this.#counted ?? []) {

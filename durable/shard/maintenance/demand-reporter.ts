@@ -34,11 +34,13 @@ type DemandReporterDeps = Options<"shard"> & Ports<"ownership" | "timers"> & Ser
 export class DemandReporter {
   readonly #deps: DemandReporterDeps;
   readonly #autopilot: AutopilotPort;
-  readonly #collector: Pick<GarbageCollector, "mayHoldMovedRows">;
+  readonly #collector: Pick<GarbageCollector, "confirmSize" | "isCheckingSize" | "mayHoldMovedRows">;
   readonly #lasting: LastingNeed;
   #meter: LoadMeter | undefined;
   #overloadedAt = Number.NEGATIVE_INFINITY;
   #hasGivenSlots = false;
+  /** Whether the pass that confirms the size was running at the last check. */
+  #awaitsPass = false;
   #sizeCheckedAt = Number.NEGATIVE_INFINITY;
   #last: (Need & { readonly lasted: number; readonly reportedAt: number }) | undefined;
   /** When the next report may be sent. */
@@ -86,12 +88,21 @@ export class DemandReporter {
     const isExact = !this.#collector.mayHoldMovedRows;
     admission.isSplitAwaited &&= isExact;
     this.#hasGivenSlots = !isExact && (this.#hasGivenSlots || admission.isGivingSlots);
-    if (Math.abs(now - this.#sizeCheckedAt) < SIZE_CHECK_INTERVAL_MS) return;
+    // The turn in which the awaited pass ends may be the last one of a quiet shard.
+    const hasPassEnded = this.#awaitsPass && !this.#collector.isCheckingSize;
+    if (Math.abs(now - this.#sizeCheckedAt) < SIZE_CHECK_INTERVAL_MS && !hasPassEnded) return;
     this.#sizeCheckedAt = now;
     if (this.#hasGivenSlots && !admission.isGivingSlots) this.#collectMovedRows();
-    const share = admission.isSplitAwaited ? 1 : admission.keptShare;
+    const { isSplitAwaited } = admission;
     admission.isSplitAwaited = false;
-    if (share <= this.#autopilot.thresholds.growStorageShare) return;
+    const size = isSplitAwaited ? { ...admission.size, share: 1 } : admission.size;
+    const isLarge = size.share > this.#autopilot.thresholds.growStorageShare;
+    // A write waits for a split only after a pass. A shard that cannot be split saves itself the pass, because its report
+    // only goes into the log of decisions.
+    const mustConfirm = isLarge && isExact && !isSplitAwaited && admission.maySplit && !admission.isGivingSlots;
+    const isConfirmed = this.#collector.confirmSize(mustConfirm);
+    this.#awaitsPass = this.#collector.isCheckingSize;
+    if (!isLarge || (mustConfirm && !isConfirmed)) return;
     const { shard } = options;
     if (!isExact) {
       // Asks for no garbage collection while slots are still leaving. Each attempt at a move would cause another pass,
@@ -99,7 +110,6 @@ export class DemandReporter {
       if (!admission.isGivingSlots && (admission.maySplit || admission.hasMovedSlots)) admission.awaitPass();
       return;
     }
-    const size = { ...admission.size, share };
     admission.slotSizes.isRecountWanted ||= !isDivisible(size, this.#autopilot.thresholds);
     this.#maybeReport({ kind: "size", shard, slots: ports.ownership.slotsOf(shard), ...size }, now);
   }

@@ -109,7 +109,7 @@ export class MoveTarget {
       // still on their way to the followers.
       if (appliedIndex < Math.min(this.#overdueIndex, lastIndex)) return undefined;
       const nowMs = ports.timers.now();
-      if (this.#deps.admission.isEvictionBehind && Math.abs(nowMs - this.#lastImportMs) < EVICTION_WAIT_MS)
+      if (this.#deps.admission.occupancy.isEvictionBehind && Math.abs(nowMs - this.#lastImportMs) < EVICTION_WAIT_MS)
         return undefined;
       this.#lastImportMs = nowMs;
       return this.#submitAll(steps, deadlineMs);

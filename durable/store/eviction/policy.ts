@@ -60,7 +60,7 @@ export class EvictionPolicy {
    * Chooses the rows to evict from `rows`, lowest priority first: up to `bytesWanted`, and at most VICTIM_SHARE of
    * their bytes. Halo's own rows are never chosen, and parts are deleted with their value. The newest rows are not
    * chosen either, because they have had no time to be used. They are those of the last `share × keys` versions, so at
-   * most that many rows are protected.
+   * most that many rows are protected. `keys` counts only evictable values, so some of them are always unprotected.
    *
    * The order `age` evicts by age times size. It is for rows that are used once, soon after they are written.
    */
@@ -82,8 +82,12 @@ export class EvictionPolicy {
       ranked.push({ row, freed, priority });
     }
     // Among rows of equal priority, the newest is evicted first. Otherwise, if clients loop over more keys than fit,
-    // every row would be evicted before it is read again.
-    ranked.sort((one, other) => one.priority - other.priority || other.row.version - one.row.version);
+    // every row would be evicted before it is read again. But rows without a known use, as after a hibernation, go
+    // oldest first. Otherwise a quiet cache would keep its first values for ever.
+    ranked.sort(
+      (one, other) =>
+        one.priority - other.priority || (one.priority === 0 ? 1 : -1) * (one.row.version - other.row.version),
+    );
     const bytesMax = Math.min(bytesWanted, bytes * VICTIM_SHARE);
     const victims: EntryHead[] = [];
     let freed = 0;

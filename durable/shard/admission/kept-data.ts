@@ -1,0 +1,125 @@
+// Pure. Tells kept data from evictable data, for a row, a write, a namespace and the whole shard.
+//
+// Invariant: a value stays until it expires or is removed, unless its write or its namespace allows its eviction. Only
+// `isEvictable` lets the garbage collector choose a live row. Locks and rate limits are always kept.
+//
+// Sizes come from the store's counters, so they include dead rows until those are collected.
+
+import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
+import { PINNED_SHARE } from "../../../common/keys/budget.ts";
+import { chargedNamespaceOf, isPinnedKey, parsePartKey } from "../../../common/keys/keyspace.ts";
+import { evictionOf, type Limit, type Namespaces, valueNamespaceOf } from "../../../settings/namespace-settings.ts";
+import type { Growth } from "../../store/commands/command.ts";
+import type { Entry } from "../../store/model/entry.ts";
+import { accountedBytes } from "../../store/model/sizes.ts";
+import type { Store } from "../../store/store.ts";
+import type { NamespaceSize } from "../../wire/move-protocol.ts";
+
+type Row = Pick<Entry, "key" | "extras">;
+type Counts = Omit<NamespaceSize, "namespace">;
+
+/** The bytes of a namespace that eviction cannot free for `limit`. */
+export function keptBytesOf(namespaces: Namespaces, namespace: string, counts: Counts, limit: Limit): number {
+  const { bytes, pinnedBytes, evictableBytes = 0 } = counts;
+  return bytes - evictablePart(namespaces, namespace, limit, bytes - pinnedBytes, evictableBytes);
+}
+
+/** How much of the namespace's values may be evicted, if `flagged` of `all` were written as evictable. */
+function evictablePart(namespaces: Namespaces, namespace: string, limit: Limit, all: number, flagged: number): number {
+  const eviction = evictionOf(namespaces, namespace, limit);
+  if (eviction === "flagged") return flagged;
+  return eviction === "all" ? all : 0;
+}
+
+export class KeptData {
+  readonly #store: Store;
+  readonly #namespaces: Namespaces;
+
+  constructor(store: Store, namespaces: Namespaces) {
+    this.#store = store;
+    this.#namespaces = namespaces;
+  }
+
+  /** Whether the row is a value that may be evicted to keep `limit`. */
+  isEvictable({ key, extras }: Row, limit: Limit): boolean {
+    const namespace = valueNamespaceOf(key);
+    if (namespace === undefined) return false;
+    const eviction = evictionOf(this.#namespaces, namespace, limit);
+    return eviction === "flagged" ? extras?.isEvictable === true : eviction === "all";
+  }
+
+  /** Whether eviction cannot free the row's bytes. A part is freed with its value. */
+  isKept({ key, extras }: Row, limit: Limit): boolean {
+    return !this.isEvictable({ key: parsePartKey(key)?.key ?? key, extras }, limit);
+  }
+
+  /** Whether the write leaves a kept row. */
+  isKeptWrite({ key, isEvictable }: Growth, limit: Limit): boolean {
+    return this.isKept({ key, extras: { isEvictable } }, limit);
+  }
+
+  /** The bytes that the write adds to the shard. This may read a row. */
+  addedBytes({ slot, key, rowKey = key, rowBytes, valueBytes, isAppended }: Growth): number {
+    const present = this.#store.peek(slot, rowKey);
+    if (present === undefined) return rowBytes;
+    return isAppended === true ? valueBytes : Math.max(0, rowBytes - accountedBytes(present));
+  }
+
+  /** The kept bytes that the write adds. They include those of an evictable row that it turns into a kept one. */
+  addedKeptBytes(growth: Growth, limit: Limit): number {
+    if (!this.isKeptWrite(growth, limit)) return 0;
+    const present = this.#store.peek(growth.slot, growth.rowKey ?? growth.key);
+    if (present === undefined || this.isKept(present, limit)) return this.addedBytes(growth);
+    return growth.isAppended === true ? accountedBytes(present) + growth.valueBytes : growth.rowBytes;
+  }
+
+  /** The bytes that a full shard cannot evict. */
+  get bytes(): number {
+    return this.#store.usage.sumOf((namespace, counts) => keptBytesOf(this.#namespaces, namespace, counts, "budget"));
+  }
+
+  /** The most bytes that a full shard can evict. */
+  get evictableBytes(): number {
+    return this.#store.usage.bytes - this.bytes;
+  }
+
+  /** The bytes that the namespace's quota cannot evict. */
+  bytesIn(namespace: string): number {
+    return keptBytesOf(this.#namespaces, namespace, this.#store.usage.of(namespace), "quota");
+  }
+
+  /** The number of values that a full shard can evict. */
+  get evictableKeys(): number {
+    return this.#store.usage.sumOf((namespace, { keys, evictableKeys = 0 }) =>
+      evictablePart(this.#namespaces, namespace, "budget", keys, evictableKeys),
+    );
+  }
+
+  /** The number of values that the namespace's quota can evict. */
+  evictableKeysIn(namespace: string): number {
+    const { keys, evictableKeys = 0 } = this.#store.usage.of(namespace);
+    return evictablePart(this.#namespaces, namespace, "quota", keys, evictableKeys);
+  }
+
+  /**
+   * The budget that the kept data needs, without `deadBytes` of it. The cluster grows for this. Anonymous namespaces do
+   * not count, because they evict to stay within their own quotas.
+   */
+  neededBytes(deadBytes: number): number {
+    const { usage } = this.#store;
+    let pinnedMax = 0;
+    const bytes = usage.sumOf((namespace, counts) => {
+      if (isAnonymousNamespace(namespace)) return 0;
+      pinnedMax = Math.max(pinnedMax, counts.pinnedBytes);
+      return keptBytesOf(this.#namespaces, namespace, counts, "budget");
+    });
+    // A namespace may hold only as much of PINNED_SHARE as stays free.
+    return Math.max(bytes - deadBytes, pinnedMax === 0 ? 0 : (pinnedMax + usage.pinnedBytes) / PINNED_SHARE);
+  }
+}
+
+/** The most that a kept row of this size adds to `KeptData.neededBytes`. */
+export function neededBytesOf(key: string, bytes: number): number {
+  if (isAnonymousNamespace(chargedNamespaceOf(key))) return 0;
+  return isPinnedKey(key) ? (2 * bytes) / PINNED_SHARE : bytes;
+}

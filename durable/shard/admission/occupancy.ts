@@ -1,0 +1,181 @@
+// How full a shard's budget and its namespaces' quotas are, and how much must be evicted or forgotten to keep them. Rows
+// of all kinds and idempotency records count. Platform-free.
+
+import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
+import {
+  FULL_CACHE_SHARE,
+  NAMESPACE_OUTCOME_BYTES_MIN,
+  OUTCOMES_SHARE,
+  OUTCOMES_TRIM_SHARE,
+  SPARE_FILL_SHARE,
+} from "../../../common/keys/budget.ts";
+import { chargedNamespaceOf } from "../../../common/keys/keyspace.ts";
+import { isResizing } from "../../../routing/topology/resize.ts";
+import type { ForgetOutcomesMutation } from "../../store/command.ts";
+import type { Store } from "../../store/store.ts";
+import type { Ports, StorageOptions } from "../host/replica-options.ts";
+import type { KeptData } from "./kept-data.ts";
+import { NamespaceBytes } from "./namespace-bytes.ts";
+import { evictionMarks, quotaOf, quotaShareOf } from "./storage-limits.ts";
+
+/** A namespace above its quota, and the bytes to evict from it. */
+export interface Excess {
+  readonly namespace: string;
+  readonly bytes: number;
+}
+
+type OccupancyDeps = Ports<"ownership"> & { readonly store: Store };
+
+export class Occupancy {
+  readonly #deps: OccupancyDeps;
+  readonly #storage: StorageOptions;
+  readonly #kept: KeptData;
+  readonly #outcomeBytesMax: number;
+  /** The anonymous namespaces without settings that this replica has admitted writes to, until they are empty again. */
+  readonly #anonymous = new Set<string>();
+  /**
+   * The namespaces that have been full caches during the running resize. They are remembered, because departing slots
+   * and eviction make a full cache look less than full for a while.
+   */
+  readonly #fullCaches = new Set<string>();
+  /**
+   * By namespace: the size in bytes of a write that was refused for lack of space. Eviction starts a little below the
+   * quota, so it frees enough for small values only. Without this, a large value would be refused forever, because
+   * nothing would be evicted for it.
+   */
+  readonly #refusedBytes = new Map<string, number>();
+  /** The kept bytes that writes in flight will add, at most. */
+  readonly reserved = new NamespaceBytes();
+
+  constructor(deps: OccupancyDeps, storage: StorageOptions, kept: KeptData) {
+    const { outcomeBytesMax, storageBytesMax } = storage;
+    this.#deps = deps;
+    this.#storage = storage;
+    this.#kept = kept;
+    this.#outcomeBytesMax = outcomeBytesMax ?? Math.max(NAMESPACE_OUTCOME_BYTES_MIN, storageBytesMax * OUTCOMES_SHARE);
+  }
+
+  /**
+   * The bytes that count towards the budget. Idempotency records above their limit do not: they are about to be
+   * dropped.
+   */
+  get usedBytes(): number {
+    const { outcomeQueues, usage } = this.#deps.store;
+    const outcomeBytesMax = Math.min(this.#outcomeBytesMax, this.#storage.storageBytesMax * OUTCOMES_SHARE);
+    return usage.bytes + Math.min(outcomeQueues.bytes, outcomeBytesMax);
+  }
+
+  /** The namespace's quota in each shard; infinite if there is no quota. */
+  quota(namespace: string): number {
+    const { namespaces, storageBytesMax } = this.#storage;
+    const quota = quotaOf(this.#storage, namespace);
+    const spareBytesMax = namespaces.get(namespace)?.spareBytesMax;
+    if (spareBytesMax === undefined) return quota;
+    const otherBytes = this.usedBytes - this.#deps.store.usage.of(namespace).bytes;
+    return Math.max(0, Math.min(quota, spareBytesMax, storageBytesMax * SPARE_FILL_SHARE - otherBytes));
+  }
+
+  /** The part of `quota` that the namespace's idempotency records leave for rows. */
+  rowQuota(namespace: string): number {
+    const quota = this.quota(namespace);
+    return quota - Math.min(this.#deps.store.outcomeQueues.bytesIn(namespace), quota * OUTCOMES_SHARE);
+  }
+
+  /** The share of its quota that the namespace uses. */
+  quotaShare(namespace: string): number {
+    return quotaShareOf(this.#storage, this.#deps.store.usage.of(namespace));
+  }
+
+  /** Returns whether the key is in an anonymous namespace. If so, garbage collection watches that namespace's quota. */
+  noteAnonymous(key: string): boolean {
+    const namespace = chargedNamespaceOf(key);
+    if (!isAnonymousNamespace(namespace)) return false;
+    if (!this.#storage.namespaces.has(namespace)) this.#anonymous.add(namespace);
+    return true;
+  }
+
+  /** Makes eviction free this many bytes of the namespace's quota, for a write that has not found them. */
+  awaitQuota(namespace: string, bytes: number): void {
+    this.#refusedBytes.set(namespace, Math.max(bytes, this.#refusedBytes.get(namespace) ?? 0));
+  }
+
+  /** Whether a write has found no space in the namespace's quota, and there is still none for it. */
+  isQuotaAwaited(namespace: string): boolean {
+    return this.#refusedBytes.has(namespace);
+  }
+
+  /** Returns how many bytes must be evicted for the budget, or 0. `isUnderWay` says whether eviction has started. */
+  excessBytes(isUnderWay: boolean): number {
+    const { storageBytesMax } = this.#storage;
+    const { usedBytes } = this;
+    // Spares a shard with space the visit of every namespace, because this runs in each turn.
+    if (usedBytes <= evictionMarks(storageBytesMax, 0).stopBytes) return 0;
+    const keptBytes = usedBytes - this.#kept.evictableBytes;
+    const { startBytes, stopBytes } = evictionMarks(storageBytesMax, keptBytes);
+    return usedBytes > (isUnderWay ? stopBytes : startBytes) ? usedBytes - stopBytes : 0;
+  }
+
+  /** The namespaces above their quota that have values to evict. `isUnderWay`: whether eviction has started. */
+  excesses(isUnderWay: boolean): readonly Excess[] {
+    const found: Excess[] = [];
+    for (const namespace of this.#namespacesWithQuota()) {
+      const quota = this.rowQuota(namespace);
+      if (quota === Number.POSITIVE_INFINITY) continue;
+      const { bytes } = this.#deps.store.usage.of(namespace);
+      const keptBytes = this.#kept.bytesIn(namespace);
+      const { startBytes, stopBytes } = evictionMarks(quota, keptBytes);
+      const bytesMax = Math.max(keptBytes, quota - (this.#refusedBytes.get(namespace) ?? 0));
+      if (bytes <= bytesMax) this.#refusedBytes.delete(namespace);
+      if (bytes <= Math.min(isUnderWay ? stopBytes : startBytes, bytesMax)) continue;
+      found.push({ namespace, bytes: bytes - Math.min(stopBytes, bytesMax) });
+      this.#fullCaches.add(namespace);
+    }
+    if (!isResizing(this.#deps.ports.ownership.view.topology)) this.#fullCaches.clear();
+    return found;
+  }
+
+  /** The mutations that bring idempotency records back within their shares of quotas and of the budget. */
+  outcomeExcesses(): readonly ForgetOutcomesMutation[] {
+    const { outcomeQueues } = this.#deps.store;
+    const found: ForgetOutcomesMutation[] = [];
+    const check = (bytes: number, limit: number, namespace?: string): void => {
+      if (bytes > limit)
+        found.push({ kind: "forget_outcomes", bytesMax: Math.floor(limit * OUTCOMES_TRIM_SHARE), namespace });
+    };
+    for (const namespace of this.#namespacesWithQuota()) {
+      const bytes = outcomeQueues.bytesIn(namespace);
+      if (bytes > NAMESPACE_OUTCOME_BYTES_MIN) {
+        check(bytes, Math.max(NAMESPACE_OUTCOME_BYTES_MIN, this.quota(namespace) * OUTCOMES_SHARE), namespace);
+      }
+    }
+    // Checks the shard's limit only when all namespaces are within theirs. Otherwise one namespace's excess would
+    // displace the records of other namespaces.
+    if (found.length === 0) check(outcomeQueues.bytes, this.#outcomeBytesMax);
+    return found;
+  }
+
+  /** Whether the namespace evicts values to keep its quota in this shard, now or earlier in the running resize. */
+  isFullCache(namespace: string): boolean {
+    const { bytes } = this.#deps.store.usage.of(namespace);
+    const isFull = bytes >= this.rowQuota(namespace) * FULL_CACHE_SHARE;
+    if (isFull && bytes > this.#kept.bytesIn(namespace)) this.#fullCaches.add(namespace);
+    return this.#fullCaches.has(namespace);
+  }
+
+  /** Whether the shard is above its budget, and eviction can change that. */
+  get isEvictionBehind(): boolean {
+    return this.usedBytes > this.#storage.storageBytesMax && this.#kept.evictableBytes > 0;
+  }
+
+  /** The namespaces that may have a quota. Forgets the anonymous ones that are empty: their next write adds them again. */
+  #namespacesWithQuota(): readonly string[] {
+    const { outcomeQueues, usage } = this.#deps.store;
+    for (const name of this.#anonymous) {
+      if (usage.of(name).bytes + outcomeQueues.bytesIn(name) + this.reserved.of(name) === 0) {
+        this.#anonymous.delete(name);
+        this.#refusedBytes.delete(name);
+      }
+    }
+    return [...this.#storage.namespaces.keys(), ...this.#anonymous];
+  }
+}

@@ -1,0 +1,162 @@
+// Finds the limit that has no space for a write: the budget, a quota, the share of locks and rate limits, or the share of
+// end users. It changes nothing, and admission.ts decides what the caller is told. Platform-free.
+//
+// Writes in flight count towards quotas and towards the share of end users. So the shard can exceed its budget by what
+// the queues hold, which is limited.
+
+import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
+import { END_USER_PINNED_SHARE, END_USER_SHARE, PINNED_SHARE } from "../../../common/keys/budget.ts";
+import { chargedNamespaceOf, isPinnedKey } from "../../../common/keys/keyspace.ts";
+import type { Growth } from "../../store/commands/command.ts";
+import type { Store } from "../../store/store.ts";
+import type { Ports } from "../host/replica-options.ts";
+import type { KeptData } from "./kept-data.ts";
+import type { Occupancy } from "./occupancy.ts";
+
+/** The write would exceed a limit until values are evicted. */
+export interface EvictableShortage {
+  readonly kind: "evictable";
+  /** The namespace whose quota is the limit. Absent: the budget. */
+  readonly namespace?: string | undefined;
+  readonly addedBytes: number;
+  /** How far the write would exceed the limit. */
+  readonly missingBytes: number;
+  /** Whether the write leaves a row that this limit cannot evict. */
+  readonly isKeptWrite: boolean;
+}
+
+/** The write would exceed a limit even if all evictable values were gone. */
+export interface KeptShortage {
+  readonly kind: "kept";
+  readonly limit: "budget" | "quota" | "pinned" | "volume";
+  /** The namespace whose quota or share is the limit. */
+  readonly namespace?: string | undefined;
+  /** Whether only the share of end users is used up. */
+  readonly isEndUsers?: boolean | undefined;
+  /** How many bytes of values would have to go. Infinite if that is unknown, or would not help. */
+  readonly missingBytes: number;
+}
+
+export type Shortage = EvictableShortage | KeptShortage;
+
+interface ShortagesDeps extends Ports<"volumeShare"> {
+  readonly store: Store;
+  readonly kept: KeptData;
+  readonly occupancy: Occupancy;
+  readonly budgetBytes: number;
+}
+
+const UNKNOWN = Number.POSITIVE_INFINITY;
+
+export class Shortages {
+  readonly #deps: ShortagesDeps;
+
+  constructor(deps: ShortagesDeps) {
+    this.#deps = deps;
+  }
+
+  /** Returns each limit that the rows would exceed. Only writes that add bytes can do that. */
+  of(growths: readonly Growth[]): Shortage[] {
+    const { kept } = this.#deps;
+    const found: (Shortage | undefined)[] = [];
+    let addedInAll = 0;
+    for (const [namespace, own] of byNamespace(growths)) {
+      const added = own.map((growth) => kept.addedBytes(growth));
+      const pinnedBytes = sumOf(added.filter((_, at) => isPinnedKey(own[at]?.key ?? "")));
+      found.push(this.#pinned(namespace, pinnedBytes), this.#quota(namespace, own, sumOf(added)));
+      addedInAll += sumOf(added);
+    }
+    return [...found, this.#budget(growths, addedInAll)].filter((shortage) => shortage !== undefined);
+  }
+
+  /**
+   * Returns the limit of which the rows would make kept data fill more than END_USER_SHARE. Anonymous namespaces evict
+   * for their own quotas instead.
+   */
+  ofEndUser(growths: readonly Growth[]): KeptShortage | undefined {
+    const { budgetBytes, kept, occupancy, ports, store } = this.#deps;
+    const { usage } = store;
+    const { reserved } = occupancy;
+    const named = growths.filter(({ key }) => !isAnonymousNamespace(chargedNamespaceOf(key)));
+    for (const [namespace, own] of byNamespace(named)) {
+      const held = () => kept.bytesIn(namespace) + reserved.of(namespace);
+      const { bytes, pinnedBytes } = usage.of(namespace);
+      const missingBytes = this.#aboveShare(own, occupancy.quota(namespace), { bytes, pinnedBytes, held });
+      if (missingBytes > 0) return { kind: "kept", limit: "quota", namespace, isEndUsers: true, missingBytes };
+    }
+    const counts = { bytes: usage.bytes, pinnedBytes: usage.pinnedBytes, held: () => kept.bytes + reserved.total };
+    const missingBytes = this.#aboveShare(named, budgetBytes, counts);
+    if (missingBytes > 0) return { kind: "kept", limit: "budget", isEndUsers: true, missingBytes };
+    const volumeShare = ports.volumeShare?.() ?? 0;
+    if (volumeShare < END_USER_SHARE) return undefined;
+    // Keys are spread evenly, so the volume has the same mix of data as this shard, which has its part of the space.
+    const missingOnVolume = this.#aboveShare(named, usage.bytes / volumeShare, counts);
+    if (missingOnVolume > 0) return { kind: "kept", limit: "volume", isEndUsers: true, missingBytes: missingOnVolume };
+    return undefined;
+  }
+
+  /** Returns by how many bytes the rows would make kept data exceed the end users' share of a limit, or 0. */
+  #aboveShare(growths: readonly Growth[], limitBytes: number, counts: ShareCounts): number {
+    const { kept, occupancy } = this.#deps;
+    const shareBytes = limitBytes * END_USER_SHARE;
+    // Reads no row while even the upper bound fits.
+    const bound = counts.bytes + occupancy.reserved.total + sumOf(growths.map(({ rowBytes }) => rowBytes));
+    if (bound <= shareBytes) return 0;
+    // Locks and rate limits go on beyond the share while they are too few to use up the application's reserve.
+    const countsPinned = counts.pinnedBytes > limitBytes * END_USER_PINNED_SHARE;
+    const counted = growths.filter(({ key }) => countsPinned || !isPinnedKey(key));
+    const addedBytes = sumOf(counted.map((growth) => kept.addedKeptBytes(growth, "budget")));
+    return addedBytes === 0 ? 0 : Math.max(0, counts.held() + addedBytes - shareBytes);
+  }
+
+  /** A namespace may hold only as much of PINNED_SHARE as stays free (as in shares.ts). */
+  #pinned(namespace: string, addedBytes: number): Shortage | undefined {
+    if (addedBytes === 0) return undefined;
+    const { budgetBytes, occupancy, store } = this.#deps;
+    const freeBytes = budgetBytes * PINNED_SHARE - store.usage.pinnedBytes - addedBytes;
+    // An anonymous namespace keeps space for values, because only they can be evicted for the next visitor.
+    const ownBytesMax = isAnonymousNamespace(namespace) ? occupancy.rowQuota(namespace) * PINNED_SHARE : freeBytes;
+    if (store.usage.of(namespace).pinnedBytes + addedBytes <= Math.min(freeBytes, ownBytesMax)) return undefined;
+    return { kind: "kept", limit: "pinned", namespace, missingBytes: UNKNOWN };
+  }
+
+  #quota(namespace: string, growths: readonly Growth[], addedBytes: number): Shortage | undefined {
+    const { kept, occupancy, store } = this.#deps;
+    const { bytes } = store.usage.of(namespace);
+    const missingBytes = bytes + occupancy.reserved.of(namespace) + addedBytes - occupancy.rowQuota(namespace);
+    if (addedBytes === 0 || missingBytes <= 0) return undefined;
+    const evictableBytes = bytes - kept.bytesIn(namespace);
+    if (missingBytes > evictableBytes)
+      return { kind: "kept", limit: "quota", namespace, missingBytes: missingBytes - evictableBytes };
+    const isKeptWrite = growths.some((growth) => kept.isKeptWrite(growth, "quota"));
+    return { kind: "evictable", namespace, addedBytes, missingBytes, isKeptWrite };
+  }
+
+  /** Uses the counters to tell whether eviction can help. A pass over the rows of a large shard would take minutes. */
+  #budget(growths: readonly Growth[], addedBytes: number): Shortage | undefined {
+    const { budgetBytes, kept, occupancy } = this.#deps;
+    const missingBytes = occupancy.usedBytes + addedBytes - budgetBytes;
+    if (addedBytes === 0 || missingBytes <= 0) return undefined;
+    const { evictableBytes } = kept;
+    if (missingBytes > evictableBytes)
+      return { kind: "kept", limit: "budget", missingBytes: missingBytes - evictableBytes };
+    const isKeptWrite = growths.some((growth) => kept.isKeptWrite(growth, "budget"));
+    return { kind: "evictable", addedBytes, missingBytes, isKeptWrite };
+  }
+}
+
+/** The data below one limit. */
+interface ShareCounts {
+  readonly bytes: number;
+  readonly pinnedBytes: number;
+  /** Counts the kept bytes, with those of writes in flight. */
+  readonly held: () => number;
+}
+
+function byNamespace(growths: readonly Growth[]): Map<string, Growth[]> {
+  return Map.groupBy(growths, ({ key }) => chargedNamespaceOf(key));
+}
+
+function sumOf(numbers: readonly number[]): number {
+  return numbers.reduce((sum, number) => sum + number, 0);
+}
