@@ -29,7 +29,7 @@ test("an upload at 20 kB a second is stored, while writes of another namespace w
   withCluster({ ...SITE, HALO_NAMESPACES: '{"pages": {"quotaBytesPerShard": 100000}}' }, async (cluster) => {
     let pages = 0;
     const storePage = async () => {
-      await cluster.halo.namespace("pages").set(`page:${pages++}`, "x".repeat(20_000));
+      await cluster.halo.namespace("pages").set(`page:${pages++}`, "x".repeat(20_000), { evictable: true });
     };
     expect(await upload(cluster, 20_000, storePage)).toEqual([201, VALUE_BYTES]);
   }));
