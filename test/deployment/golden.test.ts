@@ -33,16 +33,16 @@ const replayAll = ({ objects }: Golden) =>
     return replayed === undefined ? [] : [{ name, ...replayed }];
   });
 
-const measure = (golden: Golden) => ({
+const measure = (replayed: ReturnType<typeof replayAll>) => ({
   slots: SLOT_KEYS.map(slotOf).join(" "),
-  ...Object.fromEntries(replayAll(golden).map(({ name, measured }) => [name, measured])),
+  ...Object.fromEntries(replayed.map(({ name, measured }) => [name, measured])),
 });
 
 beforeAll(async () => {
   if (process.env.WRITE_GOLDEN === undefined) return;
   const golden = await withCluster(VARIABLES, recordCluster, 1);
   writeGolden(`${FORMATS.max}`, golden);
-  writeFileSync(fileOf(`${FORMATS.max}`, "measured.json"), `${JSON.stringify(measure(golden), null, 2)}\n`);
+  writeFileSync(fileOf(`${FORMATS.max}`, "measured.json"), `${JSON.stringify(measure(replayAll(golden)), null, 2)}\n`);
 });
 
 const formats = Array.from({ length: FORMATS.max - FORMATS.min + 1 }, (_, at) => `${FORMATS.min + at}`);
@@ -50,6 +50,13 @@ const formats = Array.from({ length: FORMATS.max - FORMATS.min + 1 }, (_, at) =>
 const sets = [...formats, "4-compacted"];
 
 describe.each(sets)("the checked-in cluster of format %s", (set) => {
+  const hasFormat4 = Number.parseInt(set, 10) === 4;
+  let replayed: ReturnType<typeof replayAll>;
+
+  beforeAll(() => {
+    replayed = replayAll(readGolden(set));
+  });
+
   function withGolden(work: (cluster: Cluster, golden: Golden) => Promise<void>): Promise<void> {
     const golden = readGolden(set);
     return withCluster(golden.variables, async (cluster) => {
@@ -63,13 +70,14 @@ describe.each(sets)("the checked-in cluster of format %s", (set) => {
       ...["noop", "batch", "config"].map((kind) => `entry ${kind}`),
       ...MUTATION.names.filter((kind) => set !== "4" || kind !== "compact").map((kind) => `mutation ${kind}`),
       ...METADATA_RECORD.names.map((kind) => `record ${kind}`),
+      ...(hasFormat4 ? [] : ["evictable put", "evictable stage", "end user's put"]),
     ];
-    const found = new Set(replayAll(readGolden(set)).flatMap(({ kinds }) => [...kinds]));
+    const found = new Set(replayed.flatMap(({ kinds }) => [...kinds]));
     expect(all.filter((kind) => !found.has(kind))).toEqual([]);
   });
 
   test("has operations that still give the same bytes, sizes, hashes and slots", () => {
-    expect(measure(readGolden(set))).toEqual(JSON.parse(readFileSync(fileOf(set, "measured.json"), "utf8")));
+    expect(measure(replayed)).toEqual(JSON.parse(readFileSync(fileOf(set, "measured.json"), "utf8")));
   });
 
   test("is read, listed, exported and deleted", () =>
@@ -93,6 +101,18 @@ describe.each(sets)("the checked-in cluster of format %s", (set) => {
       }
       await halo.set("new", "value");
       expect(await halo.get("new")).toBe("value");
+    }));
+
+  test("has evictable values only from format 5 on, whatever has written them", () =>
+    withGolden(async ({ operator }) => {
+      const lines = entriesIn(await operator.export()).filter(({ type }) => type === "entry");
+      const evictable = lines.filter((line) => line.evictable === true).map(({ namespace }) => namespace);
+      const loaded = ["compacted", "evictable-values", "filled-values", "fills"];
+      expect([...new Set(evictable)]).toEqual(hasFormat4 ? [] : loaded);
+      await operator.shards();
+      const { shards } = await operator.admin.cluster();
+      const isAllKept = shards.every(({ bytes, capacity }) => Number(capacity?.keptBytes) >= bytes);
+      expect(isAllKept).toBe(hasFormat4);
     }));
 
   test("has a second home, which keeps its versions and which a purge reaches", () =>

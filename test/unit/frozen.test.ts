@@ -19,8 +19,10 @@ const FROZEN = {
     "90b8679e4b9731cae3a8513ebc517dfb20d5f6724ca49e99f6d6e48389b2131a",
   "test/deployment/golden/format-4-compacted.measured.json":
     "3d593b8852c5be6e28b9ed1c0d6200b91d236e3eac394685ce1b39ed1c13e6dd",
+  "test/deployment/golden/format-5.json.br": "fcef9ee2124aaf2a6a5d0809983d07918f641d7c1887dd353d1f9ae5dc36ae65",
+  "test/deployment/golden/format-5.measured.json": "2f9bb24de4d8759db7d2d1a8c37d0a801067ba6e0a295b293858fc9a7e187633",
   // Remove this line after the release of 0.1.0. From then on, the compatibility policy allows additions.
-  "api-report.txt": "7ca2f0331eaee0e651e38fca6525c5ad3251d79c95bd30821ebc2a4cb194ed37",
+  "api-report.txt": "e5291635f486e1c571c1830ad53bb0e4d42a2ffe8f09b5874018d8f711cece54",
 };
 
 test.each(Object.entries(FROZEN))("%s is frozen", (file, hash) => {
@@ -28,6 +30,6 @@ test.each(Object.entries(FROZEN))("%s is frozen", (file, hash) => {
   expect(createHash("sha256").update(bytes).digest("hex")).toBe(hash);
 });
 
-test("the format of 0.1.0 stays supported, so that the golden test keeps reading its files", () => {
+test("format 4 stays supported, so that the golden test keeps reading its files", () => {
   expect(FORMATS.min).toBe(4);
 });

@@ -56,7 +56,11 @@ export function replay(database: DatabaseDump) {
     if (kind === "config") data = encodeMembership(decodeMembership(recorded));
     if (kind === "batch") {
       const batch = decodeBatch(recorded);
-      for (const mutation of batch.mutations) kinds.add(`mutation ${mutation.kind}`);
+      for (const mutation of batch.mutations) {
+        kinds.add(`mutation ${mutation.kind}`);
+        if ("isEvictable" in mutation && mutation.isEvictable === true) kinds.add(`evictable ${mutation.kind}`);
+        if ("isEndUser" in mutation && mutation.isEndUser === true) kinds.add(`end user's ${mutation.kind}`);
+      }
       store.apply(batch);
       data = encodeBatch(batch);
     }
