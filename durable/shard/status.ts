@@ -20,7 +20,7 @@ import { capacityOf } from "./telemetry/capacity.ts";
 
 interface StatusDeps
   extends Options<"generation" | "name" | "region" | "replica" | "shard">,
-    Ports<"isDiskFull" | "ownership" | "storage" | "timers">,
+    Ports<"isDiskFull" | "ownership" | "storage" | "timers" | "volumeShare">,
     Services<"admission" | "core" | "driver" | "store" | "telemetry" | "hotKeys" | "hits"> {
   readonly activity: ActivityMeter;
 }
@@ -100,7 +100,7 @@ export function statusOf(
     // A damaged replica reports the number of its quarantined keys until it begins to receive new data.
     keys: core.status.appliedIndex === 0 ? (storage.quarantined?.keys ?? usage.keys) : usage.keys,
     bytes: usage.bytes,
-    capacity: capacityOf(admission.storageUsage(usage)),
+    capacity: capacityOf(admission.storageUsage(usage), ports.volumeShare?.()),
     transactions: store.shardMetadata.transactions.counts,
     logBytes: storage.logBytes,
     dirtyKeys: store.dirtyKeys,

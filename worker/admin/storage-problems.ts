@@ -21,7 +21,7 @@ export interface StorageProblem {
   readonly text: string;
   readonly advice: string;
   /** The fullest shard with this problem. Absent if the problem concerns no single shard. */
-  readonly shard?: number;
+  readonly shard?: number | undefined;
 }
 
 type Capacity = NonNullable<ShardView["capacity"]> & { readonly shard: number };
@@ -57,12 +57,13 @@ function diskProblemOf(shards: readonly ShardView[]): StorageProblem | undefined
   // A replica with the fault `full` is already reported as faulty, with advice of its own.
   if (replicas.some(({ databaseFull, fault }) => databaseFull === true && fault !== "full"))
     return { text: "a replica's database is full, so writes may fail with 507", advice: FREE_DATABASE };
-  return undefined;
+  const found = fullest(shards, ({ keptVolumeShare = 0 }) => keptVolumeShare);
+  return keptProblem(found?.keptVolumeShare ?? 0, "the container's volume", ENLARGE_VOLUME);
 }
 
 function budgetProblemOf(shards: readonly ShardView[]): StorageProblem | undefined {
   const found = mostKept(shards);
-  return found && keptProblem(found.shard, keptShareOf(found), "the storage", found.cure ?? RUNBOOK);
+  return found && keptProblem(keptShareOf(found), "the storage", found.cure ?? RUNBOOK, found.shard);
 }
 
 function quotaProblemOf(shards: readonly ShardView[]): StorageProblem | undefined {
@@ -70,10 +71,10 @@ function quotaProblemOf(shards: readonly ShardView[]): StorageProblem | undefine
   if (found?.fullestQuota === undefined) return undefined;
   const { namespace, keptShare } = found.fullestQuota;
   const limit = namespace === "" ? "the default namespace's quota" : `the quota of "${namespace}"`;
-  return keptProblem(found.shard, keptShare, limit, RAISE_QUOTA);
+  return keptProblem(keptShare, limit, RAISE_QUOTA, found.shard);
 }
 
-function keptProblem(shard: number, share: number, limit: string, advice: string): StorageProblem | undefined {
+function keptProblem(share: number, limit: string, advice: string, shard?: number): StorageProblem | undefined {
   if (share < KEPT_WARN_SHARE) return undefined;
   const effect = `writes fail from ${percentText(END_USER_SHARE)} for end users, and for all once it is full`;
   return { shard, text: `data that cannot be evicted fills ${percentText(share)} of ${limit}; ${effect}`, advice };

@@ -9,10 +9,12 @@ import { type Cluster, withCluster } from "../../support/platform/fixture.ts";
 import { releaseWith, THIS_RELEASE } from "../../support/platform/isolate.ts";
 import type { ObjectHost } from "../../support/platform/object-host.ts";
 import { ALARM_KEY, lacksFormat } from "../../support/platform/object-storage.ts";
-import { evaluate, RULES, SCRAPE_SECONDS } from "./prometheus.ts";
+import { evaluate, SCRAPE_SECONDS } from "./prometheus.ts";
 
 const ONE_SHARD = { HALO_SHARDS: "1" };
 const SMALL_QUOTA = { ...ONE_SHARD, HALO_NAMESPACES: '{"": {"evict": false, "quotaBytesPerShard": 1048576}}' };
+const SMALL_BUDGET = { ...ONE_SHARD, HALO_STORAGE_BYTES_MAX: "2000000" };
+const ALLOWS_SMALL_BUDGET = releaseWith(["STORAGE_BYTES_MIN = 64 * 1024 * 1024", "STORAGE_BYTES_MIN = 1024"]);
 const READS = /^\s*SELECT/;
 const WRITES = /^\s*(INSERT|UPDATE|REPLACE)/;
 const LEADERLESS = "Shards without a leader";
@@ -26,6 +28,9 @@ interface Traffic {
 }
 
 const writeAndRead = (halo: Halo, second: number) => halo.set(`key-${second}`, 1).then(() => halo.get("key-0"));
+/** Loads 2.6 MB in the first three minutes. The cache then stays full. */
+const loadPage = async (halo: Halo, second: number) =>
+  second < 180 && halo.getOrSet(`page-${second}`, () => "x".repeat(100_000));
 const IDLE: Traffic = { visit: async () => undefined };
 
 /** Writes often enough to wake a quiescent shard. */
@@ -99,9 +104,17 @@ describe("a healthy cluster", () => {
 
   test("raises no alert while a full namespace evicts", () =>
     withCluster({ ...ONE_SHARD, HALO_NAMESPACES: '{"": {"quotaBytesPerShard": 1048576}}' }, async (cluster) => {
-      const scrapes = await watch(cluster, 5, { visit: (halo, second) => halo.set(`${second}`, "x".repeat(100_000)) });
-      expect(scrapes.at(-1)).toMatch(/rows_evicted_total.* [1-9]/);
+      const scrapes = await watch(cluster, 18, { visit: loadPage });
+      expect(scrapes[3]).toMatch(/rows_evicted_total.* [1-9]/);
       expect(evaluate(scrapes).fired).toEqual([]);
+    }));
+
+  test("raises no alert while a full shard evicts", () =>
+    withCluster(SMALL_BUDGET, async (cluster) => {
+      cluster.deployment.releaseOf = () => ALLOWS_SMALL_BUDGET;
+      const scrapes = await watch(cluster, 19, { visit: loadPage });
+      expect(scrapes[3]).toMatch(/rows_evicted_total.* [1-9]/);
+      expect(evaluate(scrapes)).toMatchObject({ fired: [], panels: { "Kept share": [0] } });
     }));
 });
 
@@ -131,7 +144,7 @@ describe("a full namespace", () => {
       await fillNamespace(cluster);
       const scrapes = await watch(cluster, 3);
       expect(scrapes.at(-1)?.match(/^halo_replica_writes_refused_total/gm)).toHaveLength(1);
-      await cluster.halo.delete("f0");
+      for (const key of ["f0", "f1", "f2"]) await cluster.halo.delete(key);
       scrapes.push(...(await watch(cluster, 17)));
       expect(evaluate(scrapes)).toMatchObject({
         fired: ["HaloWritesRefused"],
@@ -256,11 +269,23 @@ describe("a warning is raised for", () => {
       expect(evaluate(await watch(cluster, 13, { everySeconds: 6, visit })).fired).toEqual(["HaloOverloaded"]);
     }));
 
-  test("a shard near the budget that the operator has written into the rule", () =>
+  test("a quota that is full of kept data", () =>
     withCluster(SMALL_QUOTA, async (cluster) => {
       await fillNamespace(cluster);
-      const rules = RULES.replaceAll("1073741824", "1048576");
-      expect(evaluate(await watch(cluster, 17, IDLE), rules).fired).toEqual(["HaloStorageNearlyFull"]);
+      expect(evaluate(await watch(cluster, 17, IDLE)).fired).toEqual(["HaloStorageNearlyFull"]);
+    }));
+
+  test("kept data from 75% of the deployed budget, before any write is refused", () =>
+    withCluster(SMALL_BUDGET, async (cluster) => {
+      cluster.deployment.releaseOf = () => ALLOWS_SMALL_BUDGET;
+      await cluster.halo.set("orders", "x".repeat(730_000));
+      await cluster.halo.set("seats", "x".repeat(730_000));
+      expect(evaluate(await watch(cluster, 17, IDLE)).fired).toEqual([]);
+      await cluster.halo.set("sessions", "x".repeat(60_000));
+      expect(evaluate(await watch(cluster, 17, IDLE))).toMatchObject({
+        fired: ["HaloStorageNearlyFull"],
+        panels: { "Kept share": [expect.closeTo(0.76, 2)] },
+      });
     }));
 
   test("slot moves that stay paused, although their shard hibernates", () =>

@@ -16,7 +16,7 @@ interface Sample {
   readonly value: number;
 }
 
-export const RULES = readFileSync("tools/grafana/alerts.yml", "utf8");
+const RULES = readFileSync("tools/grafana/alerts.yml", "utf8");
 const PANELS: readonly { title: string; targets?: readonly Target[] }[] = JSON.parse(
   readFileSync("tools/grafana/halo.json", "utf8"),
 ).panels;
@@ -35,10 +35,10 @@ function queryOf({ expr, interval = "15s" }: Target): string {
 }
 
 /** What an operator sees after the last scrape. A scrape that has failed is an empty string. */
-export function evaluate(scrapes: readonly string[], rules = RULES) {
+export function evaluate(scrapes: readonly string[]) {
   const alerts = 'ALERTS{alertstate="firing"}';
   const queries = [alerts, `count_over_time(${alerts}[1d])`, ...TARGETS.map(queryOf)];
-  const [firing = [], fired = [], ...shown] = query(scrapes, rules, queries);
+  const [firing = [], fired = [], ...shown] = query(scrapes, queries);
   const results = TARGETS.map(({ title }, at) => ({ title, values: shown[at]?.map(({ value }) => value) ?? [] }));
   return {
     firing: namesOf(firing),
@@ -69,7 +69,7 @@ function seriesOf(scrapes: readonly string[]) {
 }
 
 /** Without a server, promtool only runs tests. So each query expects an impossible sample, and the failure has its result. */
-function query(scrapes: readonly string[], rules: string, queries: readonly string[]): Sample[][] {
+function query(scrapes: readonly string[], queries: readonly string[]): Sample[][] {
   // A viewer asks between two scrapes.
   const time = `${(scrapes.length - 0.5) * SCRAPE_SECONDS}s`;
   const group = {
@@ -78,7 +78,7 @@ function query(scrapes: readonly string[], rules: string, queries: readonly stri
     promql_expr_test: queries.map((expr) => ({ expr, eval_time: time, exp_samples: [{ labels: "impossible" }] })),
   };
   const cwd = mkdtempSync(path.join(tmpdir(), "halo-promtool-"));
-  writeFileSync(path.join(cwd, "rules.yml"), rules);
+  writeFileSync(path.join(cwd, "rules.yml"), RULES);
   writeFileSync(path.join(cwd, "test.yml"), JSON.stringify({ rule_files: ["rules.yml"], tests: [group] }));
   const { stdout, stderr, error } = spawnSync("promtool", ["test", "rules", "test.yml"], { cwd, encoding: "utf8" });
   rmSync(cwd, { recursive: true });

@@ -39,6 +39,7 @@ test.each([
   ["fills 99 % of the storage", "storage-full.md", holding({ keptBytes: 999, cure: undefined })],
   ['75 % of the quota of "a"', "quotaBytesPerShard", holding({ fullestQuota: { namespace: "a", keptShare: 0.75 } })],
   ["the default namespace's quota", "quotaBytesPerShard", holding({ fullestQuota: { namespace: "", keptShare: 1 } })],
+  ["85 % of the container's volume", "enlarge the volume", holding({ keptVolumeShare: 0.85 })],
   ["volume is nearly full", "enlarge the volume", withReplica({ volumeLow: true, databaseFull: true })],
   ["database is full", "free storage", withReplica({ databaseFull: true })],
 ])("the verdict and `doctor` both say: %s", (text, advice, view) => {
@@ -66,6 +67,17 @@ test("`doctor` does not pass a cluster whose shards have reported nothing", () =
   ]);
 });
 
+test("a replica counts only the kept part of its rows towards the volume", () => {
+  const shareOf = (keptBytes: number, bytes: number, volumeShare: number | undefined) => {
+    const namespaces = [{ namespace: "", keys: 1, bytes, quotaShare: 0 }];
+    return capacityOf({ ...FULL_CACHE, keptBytes, namespaces }, volumeShare).keptVolumeShare;
+  };
+  expect([shareOf(0, 800, 0.9), shareOf(400, 800, 0.9), shareOf(800, 800, 0.9)]).toEqual([0, 0.45, 0.9]);
+  // Locks need more of the budget than their size, but not more of the volume.
+  expect(shareOf(800, 200, 0.9)).toBe(0.9);
+  expect([shareOf(0, 0, 0.9), shareOf(800, 800, undefined)]).toEqual([0, undefined]);
+});
+
 test("a replica reports its fullest quota, but never that of an anonymous namespace", () => {
   const fullestOf = (shares: Record<string, number>) => {
     const sizes = { keys: 1, bytes: 1, quotaShare: 1 };
@@ -74,7 +86,7 @@ test("a replica reports its fullest quota, but never that of an anonymous namesp
       namespace,
       keptQuotaShare,
     }));
-    return capacityOf({ ...FULL_CACHE, namespaces }).fullestQuota;
+    return capacityOf({ ...FULL_CACHE, namespaces }, undefined).fullestQuota;
   };
   expect(fullestOf({ a: 0.2, "anon.limits": 1, b: 0.6, c: 0.4 })).toEqual({ namespace: "b", keptShare: 0.6 });
   expect(fullestOf({ anon: 1, cache: 0 })).toBeUndefined();

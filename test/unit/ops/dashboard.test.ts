@@ -3,6 +3,7 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
+import { KEPT_WARN_SHARE } from "../../../worker/admin/storage-problems.ts";
 import { METRICS, type Metric, type MetricName } from "../../../worker/telemetry/catalogue.ts";
 
 interface Step {
@@ -67,6 +68,8 @@ const IMPORTANT: readonly MetricName[] = [
   "halo_replica_rows_written_total",
   "halo_replica_active_seconds_total",
   "halo_replica_database_bytes",
+  "halo_replica_kept_bytes",
+  "halo_replica_kept_quota_ratio",
 ];
 
 describe("the dashboard", () => {
@@ -134,6 +137,11 @@ describe("the alert rules", () => {
     const shown = Array.from(summary.matchAll(/\$labels\.(\w+)/g), ([, label = ""]) => label);
     expect([...labels, ...shown].filter((label) => !there.has(label))).toEqual([]);
     expect(expr).not.toMatch(/by \((?!job, home)/);
+  });
+
+  test("warn from the same kept share as `doctor`", () => {
+    const { expr = "" } = rules.find(({ name }) => name === "HaloStorageNearlyFull") ?? {};
+    expect(expr.match(/>= [\d.]+/g)).toEqual(Array(3).fill(`>= ${KEPT_WARN_SHARE}`));
   });
 
   test.each(rules)("$name links to a runbook that names it", ({ name, runbook }) => {
