@@ -9,6 +9,7 @@ import { DataCentres } from "../../../support/platform/data-centres.ts";
 import { isRunner } from "../../../support/platform/deployment.ts";
 import type { Cluster } from "../../../support/platform/fixture.ts";
 import { releaseWith, THIS_RELEASE } from "../../../support/platform/isolate.ts";
+import { withFormats } from "../../../support/platform/next-release.ts";
 import type { ObjectHost } from "../../../support/platform/object-host.ts";
 import type { Scenario } from "./recorder.ts";
 import { CRON_MS, eventsOf, start } from "./routine.ts";
@@ -166,7 +167,7 @@ export const LIMITS: Readonly<Record<string, Scenario>> = {
     },
   },
   full: {
-    variables: { ...ONE_SHARD, HALO_NAMESPACES: '{"orders": {"quotaBytesPerShard": 1048576, "evict": false}}' },
+    variables: { ...ONE_SHARD, HALO_NAMESPACES: '{"orders": {"quotaBytesPerShard": 1048576}}' },
     async run(cluster, recorder) {
       const orders = cluster.halo.namespace("orders");
       let id = 0;
@@ -253,7 +254,7 @@ export const CONFIGURATION_FAILURES: Readonly<Record<string, Scenario>> = {
   format: {
     variables: ONE_SHARD,
     async run(cluster, recorder) {
-      const later = releaseWith(["FORMATS = { min: 4, max: 4 }", "FORMATS = { min: 5, max: 5 }"]);
+      const later = releaseWith(withFormats(6, 6));
       cluster.deployment.releaseOf = () => later;
       await start(cluster);
       cluster.deployment.releaseOf = () => THIS_RELEASE;
