@@ -8,7 +8,11 @@ export function withFormats(min: number, max: number): Edit {
   return [`FORMATS = { min: ${FORMATS.min}, max: ${FORMATS.max} }`, `FORMATS = { min: ${min}, max: ${max} }`];
 }
 
-export const KNOWS_FIELD: Edit = ["replacedTags: optional(TAGS)", "replacedTags: optional(TAGS), hint: optional(TAGS)"];
+/** Appends a field to `put`. `isEvictable` keeps its position before it, and gets its type from the line that follows. */
+export const KNOWS_FIELD: Edit = [
+  "replacedTags: optional(TAGS)",
+  "replacedTags: optional(TAGS), isEvictable: undefined, hint: optional(TAGS)",
+];
 export const PACKS = "function pack(message) {";
 
 /** Follows the rules: it knows a new format and a new field, writes neither, and adds hints to its messages. */
