@@ -56,6 +56,11 @@ export class CollectionWait {
     this.sinceMs = undefined;
   }
 
+  /** Whether a wait has asked for a pass that has not ended. The pass goes on even if the writes have given up. */
+  get isPending(): boolean {
+    return this.sinceMs !== undefined;
+  }
+
   get isWaiting(): boolean {
     return this.sinceMs !== undefined && Math.abs(this.#deps.ports.timers.now() - this.sinceMs) < COLLECTION_WAIT_MS;
   }
