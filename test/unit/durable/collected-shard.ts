@@ -55,8 +55,9 @@ export class CollectedShard {
       return { index: this.core.status.lastIndex, term: 1 };
     },
   };
-  readonly topology: { moves?: readonly object[] } = {};
+  readonly topology: { moves?: readonly object[]; shards: readonly object[] } = { shards: [{}] };
   nowMs = START_MS;
+  volumeShare = 0;
 
   constructor(storage?: StorageOptions) {
     const parts = {
@@ -70,6 +71,7 @@ export class CollectedShard {
       options: { shard: 0, storage },
       ports: {
         storage: this.table,
+        volumeShare: () => this.volumeShare,
         timers: { now: () => this.nowMs },
         ownership: { slotsOf: () => SLOT_COUNT, view: { topology: this.topology } },
         evictionStarted: (namespace: string) => this.evictionReports.push(namespace),
@@ -142,6 +144,10 @@ export class CollectedShard {
 
 export function put(key: string, options: Partial<PutMutation> = {}): PutMutation {
   return { kind: "put", slot: slotOf(key), key, value: new Uint8Array(100), contentType: "", ...options };
+}
+
+export function cached(key: string, options: Partial<PutMutation> = {}): PutMutation {
+  return put(key, { isEvictable: true, ...options });
 }
 
 export function range(count: number): readonly number[] {

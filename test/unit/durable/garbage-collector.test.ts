@@ -15,7 +15,7 @@ import type { AppendMutation, TransactionOperation } from "../../../durable/stor
 import { PURGE_NAMES_CHARS_MAX, RANGE_TOMBSTONES_MAX } from "../../../durable/store/state/shard-metadata.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { Namespaces } from "../../../settings/namespace-settings.ts";
-import { CollectedShard, put, range, START_MS } from "./collected-shard.ts";
+import { CollectedShard, cached, put, range, START_MS } from "./collected-shard.ts";
 
 const TTL_MS = 10_000;
 const NO_NAMESPACES: Namespaces = new Map();
@@ -85,7 +85,7 @@ describe("expired rows", () => {
 
     const pressed = new CollectedShard({ storageBytesMax: 2_000, namespaces: NO_NAMESPACES });
     pressed.background.until(pressed.nowMs + 60_000);
-    pressed.apply(...range(40).map((number) => put(`k${number}`)));
+    pressed.apply(...range(40).map((number) => cached(`k${number}`)));
     pressed.settle();
     expect(pressed.store.usage.bytes).toBeLessThanOrEqual(2_000);
   });
@@ -406,19 +406,19 @@ describe("parts of large values", () => {
 });
 
 describe("eviction", () => {
-  /** Bytes of a row that `put` makes. Its key counts twice. */
+  /** Bytes of a row that `cached` makes. Its key counts twice. */
   const ROW_BYTES = 64 + 100 + 2 * 8;
   const named = (number: number) => `k${String(number).padStart(7, "0")}`;
 
   test("starts above the high watermark, stops at the low one, and spares rows that are read", () => {
     const keeping = new CollectedShard({ storageBytesMax: 2_000 * ROW_BYTES, namespaces: NO_NAMESPACES });
     const popular = range(100).map((number) => named(number * 17));
-    for (const number of range(1_960)) keeping.write(put(named(number)));
+    for (const number of range(1_960)) keeping.write(cached(named(number)));
     for (const _ of range(8)) for (const key of popular) keeping.eviction.noteRead(key, true, 1_960);
     keeping.checkpoint();
     keeping.settle();
     expect(keeping.counters.rows_evicted).toBe(0);
-    keeping.write(put(named(1_960)));
+    keeping.write(cached(named(1_960)));
     keeping.settle();
     expect(keeping.counters.rows_evicted).toBeGreaterThan(0);
     expect(keeping.store.usage.bytes).toBeLessThanOrEqual(1_920 * ROW_BYTES);
@@ -436,19 +436,19 @@ describe("eviction", () => {
   ])("without any setting, a full shard evicts from the namespace %s: %s", (namespace, isEvicted) => {
     const keeping = new CollectedShard({ storageBytesMax: 100 * 200, namespaces: new Map() });
     const key = (number: number) => storedKey(namespace, String(number).padStart(4, "0"));
-    for (const number of range(300)) keeping.write(put(key(number)));
+    for (const number of range(300)) keeping.write(cached(key(number)));
     const held = keeping.store.usage.keys;
     keeping.settle();
     expect(keeping.store.usage.keys < held).toBe(isEvicted);
-    expect(keeping.write(put(key(500)))).toMatchObject(isEvicted ? { kind: "stored" } : { status: "full" });
+    expect(keeping.write(cached(key(500)))).toMatchObject(isEvicted ? { kind: "stored" } : { status: "full" });
     // A slot of another shard fits only if this shard can evict for it.
     expect(keeping.admission.arrivalProblem({ bytes: 5_000, keptBytes: 5_000 }, []) === undefined).toBe(isEvicted);
   });
 
   test("a new shard that is nearly full of values that must stay refuses no slot over cached values", () => {
     const keeping = new CollectedShard({ storageBytesMax: 20_000, namespaces: NO_NAMESPACES });
-    keeping.apply(put(storedKey("kv", "large"), { value: new Uint8Array(19_300) }));
-    keeping.apply(put("cached", { value: new Uint8Array(1_000) }));
+    keeping.apply(cached(storedKey("kv", "large"), { value: new Uint8Array(19_300) }));
+    keeping.apply(cached("cached", { value: new Uint8Array(1_000) }));
     const takes = (keptBytes: number, isNewShard: boolean) =>
       keeping.admission.arrivalProblem({ bytes: 5_000, keptBytes }, [], isNewShard) === undefined;
     expect([takes(100, true), takes(1_000, true), takes(100, false)]).toEqual([true, false, false]);
@@ -461,20 +461,20 @@ describe("eviction", () => {
   ])("$bytes bytes in a quota of 10,000 with evict $evict are a full cache: $isFull", ({ bytes, evict, isFull }) => {
     const namespaces = new Map([["app", { quotaBytesPerShard: 10_000, evict }]]);
     const keeping = new CollectedShard({ storageBytesMax: 100_000, namespaces });
-    keeping.apply(put(storedKey("app", "k"), { value: new Uint8Array(bytes) }));
-    expect(keeping.admission.isFullCache("app")).toBe(isFull);
+    keeping.apply(cached(storedKey("app", "k"), { value: new Uint8Array(bytes) }));
+    expect(keeping.admission.occupancy.isFullCache("app")).toBe(isFull);
   });
 
   test("race: a cache that eviction has just halved counts as full until the resize ends", () => {
     const namespaces = new Map([["app", { quotaBytesPerShard: 10_000 }]]);
     const keeping = new CollectedShard({ storageBytesMax: 100_000, namespaces });
     keeping.topology.moves = [{}];
-    keeping.apply(...["a", "b"].map((key) => put(storedKey("app", key), { value: new Uint8Array(5_000) })));
+    keeping.apply(...["a", "b"].map((key) => cached(storedKey("app", key), { value: new Uint8Array(5_000) })));
     keeping.settle();
-    expect([keeping.store.usage.keys, keeping.admission.isFullCache("app")]).toEqual([1, true]);
+    expect([keeping.store.usage.keys, keeping.admission.occupancy.isFullCache("app")]).toEqual([1, true]);
     keeping.topology.moves = [];
     keeping.settle();
-    expect(keeping.admission.isFullCache("app")).toBe(false);
+    expect(keeping.admission.occupancy.isFullCache("app")).toBe(false);
   });
 
   describe("a shard that is full of values that must stay", () => {
@@ -482,23 +482,23 @@ describe("eviction", () => {
     /** Holds many slices of rows, of which the collector has seen none. */
     function filled(options: { ttlMs?: number }, cachedBytes?: number) {
       const shard = new CollectedShard({ storageBytesMax: 10 * SLICE_ROWS * 200, namespaces: new Map() });
-      if (cachedBytes !== undefined) shard.write(put("cached", { value: new Uint8Array(cachedBytes) }));
+      if (cachedBytes !== undefined) shard.write(cached("cached", { value: new Uint8Array(cachedBytes) }));
       let number = 0;
-      while ("kind" in shard.write(put(session(number), options))) number++;
+      while (shard.store.usage.bytes < 10 * SLICE_ROWS * 200 - 200) shard.write(cached(session(number++), options));
       shard.checkpoint();
       return shard;
     }
-    const large = put(session(99_999), { value: new Uint8Array(1_000) });
+    const large = cached(session(99_999), { value: new Uint8Array(1_000) });
 
     test.each([
       ["nothing", undefined, "full"],
       ["less than the write", 10, "full"],
-      ["enough", 2_000, "overloaded"],
-    ])("and may evict %s answers from its counters, if no pass ends in time", (_, cachedBytes, status) => {
+      ["enough", 2_000, "stored"],
+    ])("and may evict %s answers from its counters, if no pass ends in time", (_, cachedBytes, answer) => {
       const shard = filled({ ttlMs: 3_600_000 }, cachedBytes);
       shard.write(large);
       shard.nowMs += COLLECTION_WAIT_MS;
-      expect(shard.write(large)).toMatchObject({ status });
+      expect(shard.write(large)).toMatchObject(answer === "full" ? { status: answer } : { kind: answer });
     });
 
     test("does not search its rows again and again", () => {
@@ -515,6 +515,8 @@ describe("eviction", () => {
       const shard = filled({ ttlMs: 1_000 });
       shard.nowMs += 2_000;
       shard.background.until(shard.nowMs + 3_600_000);
+      expect(shard.write(large)).toMatchObject({ status: "overloaded" });
+      shard.nowMs += COLLECTION_WAIT_MS;
       expect(shard.write(large)).toMatchObject({ status: "full" });
       shard.settle();
       expect(shard.write(large)).toMatchObject({ kind: "stored" });
@@ -525,40 +527,40 @@ describe("eviction", () => {
     const namespaces: Namespaces = new Map([["ledger", { evict: false }]]);
     const keeping = new CollectedShard({ storageBytesMax: 100 * 200, namespaces });
     const key = (number: number) => storedKey("ledger", String(number).padStart(4, "0"));
-    const replies = range(200).map((number) => keeping.write(put(key(number))));
+    const replies = range(200).map((number) => keeping.write(cached(key(number))));
     expect(replies.at(-1)).toMatchObject({ status: "full" });
     const held = keeping.store.usage.keys;
     const turns = keeping.settle();
     expect(turns).toBeLessThan(100);
     expect(keeping.store.usage.keys).toBe(held);
     expect(keeping.evictionReports).toEqual([]);
-    expect(keeping.write(put(key(500)))).toMatchObject({ status: "full" });
+    expect(keeping.write(cached(key(500)))).toMatchObject({ status: "full" });
     // Writes that need no room are accepted, and the refusals end once there is room.
-    expect(keeping.write(put(key(0)))).toMatchObject({ kind: "stored", created: false });
+    expect(keeping.write(cached(key(0)))).toMatchObject({ kind: "stored", created: false });
     for (const number of range(20)) keeping.write({ kind: "delete", slot: slotOf(key(number)), key: key(number) });
     keeping.settle();
-    expect(keeping.write(put(key(500)))).toMatchObject({ kind: "stored" });
+    expect(keeping.write(cached(key(500)))).toMatchObject({ kind: "stored" });
     // Race: the result of the last pass counts until the next one may begin, even if there was room in between.
-    const again = range(30).map((number) => keeping.write(put(key(501 + number))));
+    const again = range(30).map((number) => keeping.write(cached(key(501 + number))));
     keeping.settle();
     expect(again.at(-1)).toMatchObject({ status: "full" });
     // Then the next pass looks again.
     keeping.nowMs += PASS_PAUSE_MS;
-    expect(keeping.write(put(key(600)))).toMatchObject({ status: "full" });
+    expect(keeping.write(cached(key(600)))).toMatchObject({ status: "full" });
     keeping.settle();
-    expect(keeping.write(put(key(600)))).toMatchObject({ status: "full" });
+    expect(keeping.write(cached(key(600)))).toMatchObject({ status: "full" });
   });
 
   test("takes rows from a namespace above its quota, and not from others", () => {
     const namespaces: Namespaces = new Map([["pages", { quotaBytesPerShard: 100 * 200 }]]);
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
-    for (const number of range(300)) keeping.write(put(named(number)));
+    for (const number of range(300)) keeping.write(cached(named(number)));
     for (const number of range(400)) {
-      keeping.write(put(storedKey("pages", named(number))));
+      keeping.write(cached(storedKey("pages", named(number))));
       if (number % 10 === 0) keeping.settle();
     }
     // While eviction is behind, the writer is asked to retry.
-    const ahead = range(50).map((number) => keeping.write(put(storedKey("pages", named(1_000 + number)))));
+    const ahead = range(50).map((number) => keeping.write(cached(storedKey("pages", named(1_000 + number)))));
     expect(ahead.at(-1)).toMatchObject({ status: "overloaded" });
     keeping.settle();
     expect(keeping.store.usage.of("pages").bytes).toBeLessThanOrEqual(100 * 200);
@@ -571,7 +573,7 @@ describe("eviction", () => {
     const namespaces: Namespaces = new Map([["pages", { quotaBytesPerShard }]]);
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
     const page = (number: number, bytes = 3_000) =>
-      put(storedKey("pages", named(number)), { value: new Uint8Array(bytes) });
+      cached(storedKey("pages", named(number)), { value: new Uint8Array(bytes) });
     for (const number of range(6)) expect(keeping.write(page(number))).toMatchObject({ kind: "stored" });
     // 18,500 bytes are below the mark at which eviction starts, but the seventh value does not fit.
     expect(keeping.write(page(6))).toMatchObject({ status: "overloaded" });
@@ -590,27 +592,27 @@ describe("eviction", () => {
     const settings = { quotaBytesPerShard: 1_000, evict: false, maxValueBytes: 200, ttlMs: 60_000 };
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces: new Map([["q", settings]]) });
     const key = (number: number) => storedKey("q", `${number}`);
-    expect(keeping.write(put(key(0)))).toMatchObject({ kind: "stored", expiresMs: START_MS + 60_000 });
-    expect(keeping.write(put(key(0), { ttlMs: 5 }))).toMatchObject({ expiresMs: START_MS + 5 });
-    expect(keeping.write(put(key(1), { value: new Uint8Array(201) }))).toMatchObject({ status: "invalid" });
-    const replies = range(10).map((number) => keeping.write(put(key(number))));
+    expect(keeping.write(cached(key(0)))).toMatchObject({ kind: "stored", expiresMs: START_MS + 60_000 });
+    expect(keeping.write(cached(key(0), { ttlMs: 5 }))).toMatchObject({ expiresMs: START_MS + 5 });
+    expect(keeping.write(cached(key(1), { value: new Uint8Array(201) }))).toMatchObject({ status: "invalid" });
+    const replies = range(10).map((number) => keeping.write(cached(key(number))));
     expect(replies.at(-1)).toMatchObject({ status: "overloaded" });
     keeping.settle();
-    expect(keeping.write(put(key(9)))).toMatchObject({ status: "full" });
+    expect(keeping.write(cached(key(9)))).toMatchObject({ status: "full" });
     expect(keeping.store.usage.of("q").bytes).toBeLessThanOrEqual(1_000);
-    expect(keeping.write(put("elsewhere"))).toMatchObject({ kind: "stored" });
+    expect(keeping.write(cached("elsewhere"))).toMatchObject({ kind: "stored" });
   });
 
   test("a repeated write with its idempotency key gets the first outcome, although there is no capacity any more", () => {
     const settings = { quotaBytesPerShard: 1_000, evict: false };
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces: new Map([["q", settings]]) });
     const key = (number: number) => storedKey("q", `${number}`);
-    const once = put(key(0), { idempotency: { id: "once", fingerprint: "f" } });
+    const once = cached(key(0), { idempotency: { id: "once", fingerprint: "f" } });
     const first = keeping.write(once);
     expect(first).toMatchObject({ kind: "stored" });
     keeping.write({ kind: "delete", slot: slotOf(key(0)), key: key(0) });
-    for (const number of range(10)) keeping.write(put(key(number + 1)));
-    expect(keeping.write(put(key(0)))).toMatchObject({ status: "full" });
+    for (const number of range(10)) keeping.write(cached(key(number + 1)));
+    expect(keeping.write(cached(key(0)))).toMatchObject({ status: "full" });
     expect(keeping.write(once)).toEqual(first);
     expect(keeping.store.read(slotOf(key(0)), key(0), START_MS)).toBeUndefined();
   });
@@ -629,18 +631,18 @@ describe("eviction", () => {
       keeping.write({ kind: "transaction", slot, key: key("a"), compare: [], onSuccess, onFailure });
     const increment = { kind: "increment", slot, key: key("n"), by: "1" } as const;
     const lasting = { kind: "stored", expiresMs: START_MS + 60_000 };
-    expect(transaction([put(key("a")), append("b", 200), increment])).toMatchObject({
+    expect(transaction([cached(key("a")), append("b", 200), increment])).toMatchObject({
       kind: "transaction",
       results: [lasting, lasting, { kind: "number", expiresMs: START_MS + 60_000 }],
     });
-    expect(transaction([put(key("a"), { ttlMs: 5 })])).toMatchObject({ results: [{ expiresMs: START_MS + 5 }] });
+    expect(transaction([cached(key("a"), { ttlMs: 5 })])).toMatchObject({ results: [{ expiresMs: START_MS + 5 }] });
     // Only one of the two branches is done, so their appends do not add up.
     expect(transaction([append("c", 150)], [append("c", 150)])).toMatchObject({ kind: "transaction" });
     const tooLarge: readonly (readonly TransactionOperation[])[] = [
-      [put(key("d"), { value: new Uint8Array(201) })],
+      [cached(key("d"), { value: new Uint8Array(201) })],
       [append("c", 51)],
       [append("d", 150), append("d", 51)],
-      [put(key("b"), { value: new Uint8Array(1) }), append("b", 200)],
+      [cached(key("b"), { value: new Uint8Array(1) }), append("b", 200)],
     ];
     for (const operations of tooLarge) {
       expect(transaction(operations)).toMatchObject({ status: "invalid" });
@@ -663,7 +665,7 @@ describe("eviction", () => {
     expect(stage(1, 11)).toMatchObject({ status: "invalid" });
     expect(stage(1, 10)).toEqual({ kind: "staged" });
     const named = (count: number, bytes: number) =>
-      keeping.write(put(target.key, { value: new Uint8Array(0), parts: { upload: "u", count, bytes } }));
+      keeping.write(cached(target.key, { value: new Uint8Array(0), parts: { upload: "u", count, bytes } }));
     expect(named(2, PART_BYTES_MAX + 11)).toMatchObject({ status: "invalid" });
     expect(named(2, maxValueBytes)).toMatchObject({ kind: "stored" });
   });
@@ -674,7 +676,7 @@ describe("eviction", () => {
     const target = { slot: slotOf("k"), key: "k" };
     const stage = (part: number) =>
       keeping.write({ kind: "stage", ...target, upload: "u", part, value: new Uint8Array(19_000) });
-    expect(keeping.write(put("k", { value: new Uint8Array(20_000) }))).toMatchObject({ kind: "stored" });
+    expect(keeping.write(cached("k", { value: new Uint8Array(20_000) }))).toMatchObject({ kind: "stored" });
     expect(stage(0)).toEqual({ kind: "staged" });
     expect(stage(1)).toMatchObject({ status: "full" });
     expect(stage(0)).toEqual({ kind: "staged" });
@@ -683,16 +685,24 @@ describe("eviction", () => {
   test("takes no living rows while parts of replaced values are about to free capacity, even after a new election", () => {
     const keeping = new CollectedShard({ storageBytesMax: 180_000, namespaces: NO_NAMESPACES });
     const slot = slotOf("big");
-    keeping.apply(...range(690).map((number) => put(named(number))));
+    keeping.apply(...range(690).map((number) => cached(named(number))));
     for (const upload of ["u1", "u2"]) {
-      keeping.apply({ kind: "stage", slot, key: "big", upload, part: 0, value: new Uint8Array(30_000) });
-      keeping.apply(put("big", { value: new Uint8Array(0), parts: { upload, count: 1, bytes: 30_000 } }));
+      keeping.apply({
+        kind: "stage",
+        slot,
+        key: "big",
+        upload,
+        part: 0,
+        value: new Uint8Array(30_000),
+        isEvictable: true,
+      });
+      keeping.apply(cached("big", { value: new Uint8Array(0), parts: { upload, count: 1, bytes: 30_000 } }));
     }
     expect(keeping.store.usage.bytes).toBeGreaterThan(0.98 * 180_000);
     keeping.collector.leadershipChanged();
     keeping.settle();
     expect(keeping.counters.rows_evicted).toBe(0);
-    for (const number of range(100)) keeping.apply(put(named(1_000 + number)));
+    for (const number of range(100)) keeping.apply(cached(named(1_000 + number)));
     keeping.settle();
     expect(keeping.counters.rows_evicted).toBe(0);
   });
@@ -700,10 +710,18 @@ describe("eviction", () => {
   test("counts the parts of an evicted value as removed at once, so that nothing else is evicted for them", () => {
     const keeping = new CollectedShard({ storageBytesMax: 100_000, namespaces: NO_NAMESPACES });
     const slot = slotOf("big");
-    keeping.apply({ kind: "stage", slot, key: "big", upload: "u", part: 0, value: new Uint8Array(30_000) });
-    keeping.apply(put("big", { value: new Uint8Array(0), parts: { upload: "u", count: 1, bytes: 30_000 } }));
+    keeping.apply({
+      kind: "stage",
+      slot,
+      key: "big",
+      upload: "u",
+      part: 0,
+      value: new Uint8Array(30_000),
+      isEvictable: true,
+    });
+    keeping.apply(cached("big", { value: new Uint8Array(0), parts: { upload: "u", count: 1, bytes: 30_000 } }));
     for (const number of range(400)) {
-      keeping.apply(put(named(number)));
+      keeping.apply(cached(named(number)));
       for (const _ of range(3)) keeping.eviction.noteRead(named(number), true, 400);
     }
     expect(keeping.store.usage.bytes).toBeGreaterThan(98_000);
@@ -728,9 +746,10 @@ describe("eviction", () => {
       upload: "u",
       part: 0,
       value: new Uint8Array(30_000),
+      isEvictable: true,
     });
-    keeping.apply(put("big", { value: new Uint8Array(0), parts: { upload: "u", count: 1, bytes: 30_000 } }));
-    for (const number of range(400)) keeping.write(put(named(number)));
+    keeping.apply(cached("big", { value: new Uint8Array(0), parts: { upload: "u", count: 1, bytes: 30_000 } }));
+    for (const number of range(400)) keeping.write(cached(named(number)));
     keeping.settle();
     expect(keeping.has("big")).toBe(false);
     expect(keeping.counters.rows_evicted).toBe(1);
@@ -742,7 +761,7 @@ describe("eviction", () => {
       namespaces: new Map([["q", { quotaBytesPerShard: 20_000 }]]),
     });
     const fill = (namespace: string, first: number, count: number) => {
-      for (const number of range(count)) keeping.apply(put(storedKey(namespace, named(first + number))));
+      for (const number of range(count)) keeping.apply(cached(storedKey(namespace, named(first + number))));
       keeping.checkpoint();
       keeping.nowMs += PASS_PAUSE_MS;
       keeping.settle();
@@ -760,13 +779,21 @@ describe("eviction", () => {
     const namespaces: Namespaces = new Map(["stuck", "pages"].map((name) => [name, { quotaBytesPerShard: 20_000 }]));
     const keeping = new CollectedShard({ storageBytesMax: 1e9, namespaces });
     const key = storedKey("stuck", "unfinished");
-    keeping.apply({ kind: "stage", slot: slotOf(key), key, upload: "u", part: 0, value: new Uint8Array(19_800) });
+    keeping.apply({
+      kind: "stage",
+      slot: slotOf(key),
+      key,
+      upload: "u",
+      part: 0,
+      value: new Uint8Array(19_800),
+      isEvictable: true,
+    });
     // Beyond this number, parts without a value are not counted as removed.
     for (const number of range(2 * ORPHANS_MAX))
       keeping.apply({ kind: "stage", slot: slotOf(key), key, upload: `${number}`, part: 0, value: new Uint8Array(1) });
     keeping.checkpoint();
     keeping.settle();
-    for (const number of range(150)) keeping.apply(put(storedKey("pages", named(number))));
+    for (const number of range(150)) keeping.apply(cached(storedKey("pages", named(number))));
     keeping.checkpoint();
     keeping.settle();
     expect(keeping.store.usage.of("pages").bytes).toBeLessThanOrEqual(20_000);
@@ -777,12 +804,12 @@ describe("eviction", () => {
       storageBytesMax: 1e9,
       namespaces: new Map([["", { quotaBytesPerShard: 20_000 }]]),
     });
-    keeping.apply(put("expiring", { ttlMs: 10 * PASS_PAUSE_MS }));
+    keeping.apply(cached("expiring", { ttlMs: 10 * PASS_PAUSE_MS }));
     keeping.settle();
-    keeping.apply(put("new"));
+    keeping.apply(cached("new"));
     keeping.nowMs += PASS_PAUSE_MS;
     keeping.turn();
-    for (const number of range(150)) keeping.apply(put(named(number)));
+    for (const number of range(150)) keeping.apply(cached(named(number)));
     keeping.settle();
     expect(keeping.store.usage.bytes).toBeLessThanOrEqual(20_000);
   });

@@ -103,7 +103,7 @@ describe("a group that sleeps", () => {
   });
 
   test("evicts for a write that finds no capacity, and becomes quiescent again", async () => {
-    const namespaces = new Map([["", { quotaBytesPerShard: 10_000 }]]);
+    const namespaces = new Map([["", { quotaBytesPerShard: 10_000, evict: true }]]);
     const { put, sleep } = await home({ storageBytesMax: 1_000_000, namespaces });
     for (const number of range(8)) await put(`k${number}`, "x".repeat(1_000));
     await sleep();
@@ -112,7 +112,8 @@ describe("a group that sleeps", () => {
   });
 
   test("evicts in time although it hibernates between writes", async () => {
-    const { group, clock, leader, put, sleep } = await home({ storageBytesMax: 100_000, namespaces: new Map() });
+    const namespaces = new Map([["", { evict: true }]]);
+    const { group, clock, leader, put, sleep } = await home({ storageBytesMax: 100_000, namespaces });
     await clock.until(Promise.all(range(3 * SLICE_ROWS).map((number) => leader.put(`k${number}`, "text"))));
     await put("large", "x".repeat(96_000 - leader.replica.status().bytes));
     for (const number of range(6)) {

@@ -5,7 +5,7 @@ import { partKey, storedKey } from "../../../common/keys/keyspace.ts";
 import { PART_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { ORPHAN_GRACE_FULL_MS, ORPHAN_GRACE_MS } from "../../../durable/shard/maintenance/orphans.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { CollectedShard, put, range } from "./collected-shard.ts";
+import { CollectedShard, cached, put, range } from "./collected-shard.ts";
 
 const BUDGET_BYTES = 200_000;
 /** Each part takes 1 % of the budget. Eviction keeps at most 4 % free. */
@@ -19,7 +19,8 @@ const STAGED = { kind: "staged" };
 /** A shard whose values in `namespace` take 97 % of its budget. */
 function fullShard(namespace: string): CollectedShard {
   const shard = new CollectedShard({ storageBytesMax: BUDGET_BYTES, namespaces: new Map() });
-  for (let at = 0; shard.store.usage.bytes < 0.97 * BUDGET_BYTES; at++) shard.apply(put(storedKey(namespace, `${at}`)));
+  for (let at = 0; shard.store.usage.bytes < 0.97 * BUDGET_BYTES; at++)
+    shard.apply(cached(storedKey(namespace, `${at}`)));
   shard.checkpoint();
   return shard;
 }

@@ -26,11 +26,18 @@ const at = (key: string) => ({ key, slot: slotOf(key) });
 const once = (id: string, owner?: string) => ({ owner, idempotency: { id, fingerprint: "f" } });
 
 function put(name: string, bytes: number, namespace = "t") {
-  return { kind: "put", ...at(storedKey(namespace, name)), value: new Uint8Array(bytes), contentType: "" } as const;
+  const value = new Uint8Array(bytes);
+  return { kind: "put", ...at(storedKey(namespace, name)), value, contentType: "", isEvictable: true } as const;
 }
 
 function lock(name: string | number, ttlMs = HOUR_MS, namespace = "t") {
-  return { ...put("", 0), ...at(systemKey("lock", namespace, `${name}`)), ttlMs, ifNoneMatch: "any" } as const;
+  return {
+    ...put("", 0),
+    ...at(systemKey("lock", namespace, `${name}`)),
+    ttlMs,
+    ifNoneMatch: "any",
+    isEvictable: false,
+  } as const;
 }
 
 function limit(name: string | number) {
@@ -180,7 +187,14 @@ describe("writes that need an eviction", () => {
     for (const number of range(20)) {
       const [head, upload] = [put(`${number}`, 0), `u${number}`];
       for (const part of range(3)) {
-        const stage = { kind: "stage", ...at(head.key), upload, part, value: new Uint8Array(5_000) } as const;
+        const stage = {
+          kind: "stage",
+          ...at(head.key),
+          upload,
+          part,
+          value: new Uint8Array(5_000),
+          isEvictable: true,
+        } as const;
         expect(await write(host, stage)).toMatchObject({ kind: "staged" });
       }
       const parts = { upload, count: 3, bytes: 15_000 };

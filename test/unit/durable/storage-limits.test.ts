@@ -4,7 +4,8 @@ import { namespacesProblem } from "../../../durable/shard/admission/storage-limi
 import type { NamespaceSize } from "../../../durable/wire/move-protocol.ts";
 
 const OPTIONS = { storageBytesMax: 3_200, namespaces: new Map([["app", { quotaBytesPerShard: 100 }]]) };
-const values = (namespace: string, bytes: number) => ({ namespace, bytes, pinnedBytes: 0 });
+const values = (namespace: string, bytes: number) => ({ namespace, bytes, pinnedBytes: 0, evictableBytes: bytes });
+const kept = (namespace: string, bytes: number) => ({ namespace, bytes, pinnedBytes: 0 });
 const locks = (namespace: string, bytes: number) => ({ namespace, bytes, pinnedBytes: bytes });
 
 function fits(held: readonly NamespaceSize[], slot: NamespaceSize, sourceQuotaShare = 0, isNewShard = false): boolean {
@@ -32,7 +33,7 @@ test("a full table of namespaces takes only those that it has", () => {
   expect(["n0", "other"].map((namespace) => fits(held, values(namespace, 1)))).toEqual([true, false]);
 });
 
-test.for(["source", "target"])("a new shard counts only the locks of a cache that is full in the %s", (where) => {
+test.for(["source", "target"])("a new shard counts only the kept data of a cache that is full in the %s", (where) => {
   const takes = (held: NamespaceSize, slot: NamespaceSize, isNewShard = true) => {
     const namespaces = [{ ...slot, sourceQuotaShare: 0.5, isFullCache: where === "source" }];
     const size = { bytes: slot.bytes, keptBytes: 0, namespaces };
@@ -40,7 +41,10 @@ test.for(["source", "target"])("a new shard counts only the locks of a cache tha
   };
   expect(takes(values("app", 97), values("app", 10))).toBe(true);
   expect(takes(values("app", 97), values("app", 10), false)).toBe(false);
-  expect(takes({ ...values("app", 97), pinnedBytes: 10 }, locks("app", 10))).toBe(true);
+  expect(takes({ ...values("app", 97), pinnedBytes: 10, evictableBytes: 87 }, locks("app", 10))).toBe(true);
   expect(takes(locks("app", 90), values("app", 10))).toBe(true);
   expect(takes(locks("app", 90), locks("app", 10))).toBe(false);
+  expect(takes(values("app", 97), kept("app", 10))).toBe(true);
+  expect(takes(kept("app", 90), values("app", 10))).toBe(true);
+  expect(takes(kept("app", 90), kept("app", 10))).toBe(false);
 });

@@ -211,10 +211,20 @@ describe("a woken leader whose counters say that it is full", () => {
     expect(shard.write(put("new"))).toMatchObject({ status: "full" });
   });
 
-  test("says so at once if no row can be dead, if the database is full, or if locks have used their share", () => {
+  test("collects expired locks before it says that locks have used their share", () => {
+    const lock = (name: string) => put(systemKey("lock", "", name), { ttlMs: 1_000 });
+    const shard = new CollectedShard(LIMITS.budget);
+    shard.apply(lock("old"));
+    shard.nowMs += 60_000;
+    expect(shard.write(lock("new"))).toMatchObject({ status: "overloaded" });
+    shard.settle();
+    expect(shard.write(lock("new"))).toMatchObject({ kind: "stored" });
+  });
+
+  test("says so at once if no row can be dead, if the database is full, or if anonymous locks have used their share", () => {
     expect(woken("quota", undefined).write(put("new"))).toMatchObject({ status: "full" });
     const shard = woken("budget", 1_000);
-    const lock = put(systemKey("lock", "", "job"), { value: new Uint8Array(500) });
+    const lock = put(systemKey("lock", "anon", "job"), { value: new Uint8Array(500) });
     expect(shard.write(lock)).toMatchObject({ status: "full", reason: expect.stringContaining("locks") });
     shard.admission.space.isFull = () => true;
     expect(shard.write(put("new"))).toMatchObject({ status: "full" });

@@ -20,7 +20,10 @@ import { add, put, Shards } from "./shards.ts";
 
 /** Two shards with a quota of 10 kB each. In shard 1, `old` and a few smaller values use 8 kB. */
 async function scene() {
-  const shards = new Shards(2, { storageBytesMax: 1e9, namespaces: new Map([["", { quotaBytesPerShard: 10_000 }]]) });
+  const shards = new Shards(2, {
+    storageBytesMax: 1e9,
+    namespaces: new Map([["", { quotaBytesPerShard: 10_000, evict: true }]]),
+  });
   const [a, b, old] = [shards.keyIn(0), shards.keyIn(1), shards.keyIn(1, "old")];
   await shards.values(a, b);
   await shards.run({ onSuccess: [put(old, 4_000)] });
