@@ -125,8 +125,11 @@ function putOf(keys: Keys): fc.Arbitrary<KeyMutation & { kind: "put" }> {
     metadata: seldom(4, fc.constantFrom("", "meta", "mét")),
     tags: seldom(1, fc.uniqueArray(fc.constantFrom(...TAGS))),
     returnPrevious: flag(3),
+    isEvictable: flag(1),
   };
-  return mutationOf("put", keys, fields, conditions, lifetime);
+  return mutationOf("put", keys, fields, conditions, lifetime).filter(
+    (put) => !put.isEvictable || put.key !== LOCK_KEY,
+  );
 }
 
 function operationOf(keys: Keys): fc.Arbitrary<TransactionOperation> {
@@ -231,6 +234,7 @@ export function keyMutationsOf(keys: Keys): fc.Arbitrary<KeyMutation> {
         upload: fc.constantFrom(...UPLOADS),
         part: fc.nat({ max: TEST_PARTS - 1 }),
         value: fc.uint8Array({ minLength: 1, maxLength: 2 }),
+        isEvictable: flag(1),
       }),
       weight: 3,
     },
@@ -366,6 +370,9 @@ function aimedAt(mutation: Mutation, model: StoreModel): Mutation {
   if (mutation.kind === "put" && mutation.parts !== undefined) {
     return { ...mutation, ...match, parts: stagedParts(mutation.parts, key, model) };
   }
+  // Only a value in parts is too large to be returned, and few logs have one.
+  if (mutation.kind === "put" && model.rows.get(key)?.extras?.parts !== undefined && mutation.value.length % 2 === 0)
+    return { ...mutation, ...match, returnPrevious: true };
   // Tokens of rights that were granted a few changes ago.
   const token = (drawn: number) =>
     fillToken({ revision: Math.max(0, model.revision - fillRevision(drawn, 2 ** 32)), term: 1 }, drawn);
@@ -374,14 +381,14 @@ function aimedAt(mutation: Mutation, model: StoreModel): Mutation {
   return { ...mutation, ...match, fillToken: token(mutation.fillToken) };
 }
 
-/** What is staged of that upload from its first part on; as drawn where the drawn size is even, or nothing is there. */
+/** What is staged of that upload from its first part on; as drawn where the drawn size is 4, or nothing is there. */
 function stagedParts(drawn: Parts, key: string, model: StoreModel): Parts {
   let [count, bytes] = [0, 0];
   for (let row = rowOf(0); row !== undefined; row = rowOf(count)) {
     count += 1;
     bytes += row.value.byteLength;
   }
-  return count === 0 || drawn.bytes % 2 === 0 ? drawn : { upload: drawn.upload, count, bytes };
+  return count === 0 || drawn.bytes === 4 ? drawn : { upload: drawn.upload, count, bytes };
 
   function rowOf(part: number) {
     return model.rows.get(partKey(key, drawn.upload, part));

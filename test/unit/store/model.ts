@@ -103,8 +103,14 @@ export class StoreModel {
       const owner = parsePartKey(row.key)?.key ?? row.key;
       const { kind, namespace } = parseKey(owner) ?? {};
       if (namespace === undefined) continue;
-      const { keys, bytes, pinnedBytes } = usage.get(namespace) ?? { keys: 0, bytes: 0, pinnedBytes: 0 };
+      const before = usage.get(namespace);
+      const { keys = 0, bytes = 0, pinnedBytes = 0, evictableKeys = 0, evictableBytes = 0 } = before ?? {};
       usage.set(namespace, {
+        ...before,
+        ...(row.extras?.isEvictable && {
+          evictableKeys: evictableKeys + Number(!isSystemKey(row.key)),
+          evictableBytes: evictableBytes + accountedBytes(row),
+        }),
         namespace,
         keys: keys + Number(!isSystemKey(row.key)),
         bytes: bytes + accountedBytes(row),
@@ -243,7 +249,8 @@ export class StoreModel {
       }
       case "stage": {
         const key = partKey(mutation.key, mutation.upload, mutation.part);
-        if (!this.rows.has(key)) this.#write({ ...mutation, key }, mutation.value, "", {});
+        const extras = { isEvictable: mutation.isEvictable };
+        if (!this.rows.has(key)) this.#write({ ...mutation, key }, mutation.value, "", { extras });
         return { kind: "staged" };
       }
       case "release_fill":
@@ -297,6 +304,7 @@ export class StoreModel {
           tags: mutation.tags,
           sourceVersion,
           parts: mutation.parts,
+          isEvictable: mutation.isEvictable,
         };
         const { version, expiresMs } = this.#write(mutation, value, contentType, {
           lifetime: mutation,
@@ -331,11 +339,11 @@ export class StoreModel {
         }
         const times = timesOf(mutation.isAccess === true ? { slidingMs } : mutation, this.clockMs);
         const row = this.rows.get(key) as Entry;
-        const { metadata, tags, sourceVersion } = row.extras ?? {};
+        const { metadata, tags, sourceVersion, isEvictable } = row.extras ?? {};
         const purgedMs = current.extras?.purgedMs;
         const staleMs = purgedMs === undefined ? undefined : Math.min(times.extras?.staleMs ?? purgedMs, purgedMs);
         const stays = purgedMs === undefined ? {} : { staleMs, purgedMs };
-        const extras = { ...times.extras, ...stays, metadata, tags, sourceVersion, parts };
+        const extras = { ...times.extras, ...stays, metadata, tags, sourceVersion, parts, isEvictable };
         this.rows.set(key, { ...row, expiresMs: times.expiresMs, extras: plain(extras) });
         return { kind: "touched", version, expiresMs: times.expiresMs };
       }
@@ -365,7 +373,7 @@ export class StoreModel {
     const row = this.#write(mutation, value, current?.contentType ?? contentType, {
       lifetime: mutation,
       current,
-      extras: { ...kept, sourceVersion: sourceVersion ?? kept?.sourceVersion },
+      extras: { ...kept, sourceVersion: sourceVersion ?? kept?.sourceVersion, isEvictable: undefined },
       expiresMs: current === undefined ? times.expiresMs : current.expiresMs,
     });
     this.changes.set(mutation.key, row.version);

@@ -136,7 +136,7 @@ describe("flags that are false", () => {
 describe("a mutation in newer or damaged bytes", () => {
   it.each<[string, unknown]>([
     ["a scope", [9, [3, "", "t"], false]],
-    ["a field of a header", [1, 5, "k", [...Array(7).fill(null), "new"]]],
+    ["a field of a header", [1, 5, "k", [...Array(8).fill(null), "new"]]],
     ["a field of parts", [0, 5, "k", null, V, "", ...Array(5).fill(null), ["u", 1, 1, "new"]]],
     ["a field of a row", [10, [[5, "k", 1, "new"]]]],
     ["a field of a get", [8, 5, "k", null, [], [[12, 5, "k", "new"]], []]],
