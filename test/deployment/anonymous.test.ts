@@ -142,7 +142,8 @@ test.runIf(IS_FULL_EFFORT)("a full cache neither evicts nor refuses anonymous va
     // Never read and larger than the pages, they would be the first victims.
     const keys = ["a", "b"];
     for (const key of keys) await anonymous.set(key, new Uint8Array(600_000), bytes);
-    for (let page = 0; page < 150; page++) await halo.set(`${page}`, new Uint8Array(500_000), bytes);
+    for (let page = 0; page < 150; page++)
+      await halo.set(`${page}`, new Uint8Array(500_000), bytes, { evictable: true });
     expect(await halo.count()).toBeLessThan(135);
     await anonymous.set("c", "new", text);
     expect(await anonymous.count()).toBe(3);

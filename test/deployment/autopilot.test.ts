@@ -167,7 +167,7 @@ describe("size", () => {
 
   test("evictable data causes no growth", async () => {
     const cluster = start();
-    for (let at = 0; at < 150; at++) await cluster.halo.set(`${at}`, VALUE);
+    for (let at = 0; at < 150; at++) await cluster.halo.set(`${at}`, VALUE, { evictable: true });
     expect(await decisionsOf(cluster)).toEqual([]);
   });
 

@@ -53,16 +53,16 @@ test.each<[string, (cluster: Cluster) => Promise<void>]>([
 );
 
 test.each([
-  ["as init configures it", true, AFTER_INIT],
-  ["in a deferred deployment", false, DEFERRED],
-])("if evict: false is deployed with its code %s, a full cache keeps all values: %s", (_, keepsAll, options) =>
+  ["as init configures it", AFTER_INIT],
+  ["in a deferred deployment", DEFERRED],
+])("a full cache keeps all values of a namespace that is deployed with its code %s", (_, options) =>
   withCluster({ ...SITE, HALO_REPLICAS: "1", HALO_STORAGE_BYTES_MAX: `${2 ** 21}` }, async (cluster) => {
     const { deployment, halo } = cluster;
     // The scaled-down release accepts this small budget.
     deployment.releaseOf = () => releaseOf({ isScaledDown: true, hasSmallCrowds: false }, false);
     const cachePages = async (prefix: string, count: number) => {
       for (let page = 0; page < count; page++) {
-        await halo.set(`${prefix}:${page}`, "p".repeat(30_000));
+        await halo.set(`${prefix}:${page}`, "p".repeat(30_000), { evictable: true });
         await halo.get(`${prefix}:${page}`);
       }
     };
@@ -70,7 +70,7 @@ test.each([
     deployment.deploy({ HALO_NAMESPACES: '{"orders": {"evict": false}}' }, options);
     const orders = halo.namespace("orders");
     await serve(cluster, (id) => orders.set(id, "o".repeat(15_000)).then(() => cachePages(id, 1)));
-    expect((await orders.count()) === VISITS.length).toBe(keepsAll);
+    expect(await orders.count()).toBe(VISITS.length);
   }),
 );
 

@@ -209,7 +209,7 @@ describe("when a database is full", () => {
   async function fill({ deployment }: Cluster, namespace?: string): Promise<number> {
     const halo = deployment.client({ namespace });
     for (let count = 0; count < 200; count++) {
-      const error = await failureOf(halo.set(`key ${count}`, VALUE));
+      const error = await failureOf(halo.set(`key ${count}`, VALUE, { evictable: namespace === undefined }));
       if (error === undefined) continue;
       expect(error).toMatchObject({ ...FULL, message: expect.stringContaining("Durable Object is full") });
       return count;

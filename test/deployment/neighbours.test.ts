@@ -63,8 +63,8 @@ test("a namespace over its quota evicts nothing of a namespace with a longer nam
   const HALO_NAMESPACES = JSON.stringify({ user: { quotaBytesPerShard: 1_048_576 } });
   return withCluster({ HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_NAMESPACES }, async ({ halo, time }) => {
     const value = "v".repeat(20_000);
-    for (let at = 0; at < 20; at++) await halo.namespace("users").set(`${at}`, value, text);
-    for (let at = 0; at < 100; at++) await halo.namespace("user").set(`${at}`, value, text);
+    for (let at = 0; at < 20; at++) await halo.namespace("users").set(`${at}`, value, text, { evictable: true });
+    for (let at = 0; at < 100; at++) await halo.namespace("user").set(`${at}`, value, text, { evictable: true });
     await time.pass(1_000);
     expect(await halo.namespace("user").count()).toBeLessThan(60);
     expect(await halo.namespace("users").count()).toBe(20);
