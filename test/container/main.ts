@@ -180,16 +180,11 @@ try {
   await step("keeps what it has acknowledged when its disk gets full", async () => {
     const freePortText = String(await freePort());
     const place = { url: `http://${LOOPBACK}:${freePortText}`, token: cluster.token };
-    const variables = {
-      PORT: freePortText,
-      HALO_TOKEN: cluster.token,
-      HALO_SHARDS: "1",
-      HALO_NAMESPACES: '{"kept": {"evict": false}}',
-    };
+    const variables = { PORT: freePortText, HALO_TOKEN: cluster.token, HALO_SHARDS: "1" };
     const small = new Container({ ...common, data: ONE_SHARD_DISK_BYTES, environment: variables });
     containers.push(small);
     await untilReady(place, small);
-    const headers = { Authorization: `Bearer ${place.token}`, "Halo-Namespace": "kept" };
+    const headers = { Authorization: `Bearer ${place.token}` };
     const body = randomBytes(VALUE_BYTES);
     const put = (url: string) => fetch(url, { method: "PUT", headers, body });
     const stored = [`${place.url}/v1/kv/first`];

@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, rm, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { hasFreePages, LOW_DISK_FILE, MIB } from "../../../tools/container/disk-space.ts";
+import { hasFreePages, LOW_DISK_FILE, MIB, USED_DISK_FILE } from "../../../tools/container/disk-space.ts";
 import { watchDisk } from "../../../tools/container/disk-watch.ts";
 
 /** The lengths of a database's file and of its WAL. Without `wal`, the database is closed. */
@@ -88,6 +88,21 @@ test("the mark tells how much of each replica's working space the volume lacks",
   expect(shortfallMiB()).toBe(0);
   volume.bavail = 54;
   await expect.poll(shortfallMiB, { timeout: 30_000 }).toBe(30);
+});
+
+test("a second mark tells when the replicas use four fifths of their space, however much other programs use", async () => {
+  // Three replicas have 60 MiB, and the reserve has 512.
+  const { directory, volume } = await watched(1_000_000, 512 + 16, 3);
+  const percent = () => statSync(path.join(directory, USED_DISK_FILE), { throwIfNoEntry: false })?.size;
+  expect(percent()).toBeUndefined();
+  for (const [freeMiB, expected] of [
+    [512 + 15, 80],
+    [100, 100],
+    [5_000, undefined],
+  ] as const) {
+    volume.bavail = freeMiB;
+    await expect.poll(percent, { timeout: 30_000 }).toBe(expected);
+  }
 });
 
 test.each([

@@ -2,13 +2,14 @@
 
 import { build, type Plugin } from "esbuild";
 import { expect, test } from "vitest";
-import { LOW_DISK_FILE, MIB } from "../../../tools/container/disk-space.ts";
+import { LOW_DISK_FILE, MIB, USED_DISK_FILE } from "../../../tools/container/disk-space.ts";
 
 const FILE_MIB = 64;
 
 interface Replica {
   status(): Promise<object>;
   isDiskFull(): boolean;
+  volumeShare(): number;
 }
 
 /** Replaces Halo's own replica, which needs workerd, with a class that only keeps its arguments. */
@@ -47,4 +48,20 @@ test.each([
   const replica = new HaloReplica({ id: "a", storage, waitUntil() {} }, { DATABASES: { fetch }, REPLICA_FOLDER: "b" });
   expect(await replica.status()).toEqual({ isVolumeLow: true });
   expect(replica.isDiskFull()).toBe(sizes.isFull);
+});
+
+test.each([
+  { percent: undefined, freeMiB: 0, share: 0 },
+  { percent: 90, freeMiB: 0, share: 0.9 },
+  { percent: 90, freeMiB: 32, share: 0.45 },
+])("with a mark of $percent percent and $freeMiB MiB of free pages, $share of the volume is used", async (sizes) => {
+  const fetch = async (url: string) => {
+    const length = url.endsWith(USED_DISK_FILE) ? sizes.percent : FILE_MIB * MIB;
+    const isAbsent = length === undefined || url.endsWith(LOW_DISK_FILE);
+    return new Response(null, { status: isAbsent ? 404 : 200, headers: { "Content-Length": String(length) } });
+  };
+  const storage = { sql: { databaseSize: (FILE_MIB - sizes.freeMiB) * MIB } };
+  const replica = new HaloReplica({ id: "a", storage, waitUntil() {} }, { DATABASES: { fetch }, REPLICA_FOLDER: "b" });
+  expect(await replica.status()).toEqual({});
+  expect(replica.volumeShare()).toBe(sizes.share);
 });
