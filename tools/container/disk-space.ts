@@ -7,7 +7,7 @@ export const MIB = 1024 * 1024;
  * MiB, because a length changes atomically, and needs no space on a full volume.
  */
 export const LOW_DISK_FILE = "low-disk";
-/** This file exists while the replicas use END_USER_SHARE of their space or more. Its length is that share in percent. */
+/** This file exists while the replicas use KEPT_WARN_SHARE of their space or more. Its length is that share in percent. */
 export const USED_DISK_FILE = "used-disk";
 export const DISK_CHECK_MS = 250;
 

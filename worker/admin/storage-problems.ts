@@ -1,15 +1,9 @@
 // Pure. Says when a cluster is about to refuse writes for lack of space, for `status`, `doctor` and the console. Only
 // kept data counts, because evictable values make room for it. All figures are those that the replicas report.
 
-import { END_USER_SHARE } from "../../common/keys/budget.ts";
+import { END_USER_SHARE, KEPT_WARN_SHARE } from "../../common/keys/budget.ts";
 import type { ShardView } from "./admin-schemas.ts";
 import { replicasOf } from "./limit-advice.ts";
-
-/**
- * The kept share from which Halo warns. A cluster that can grow has split a shard before it, and end users are refused
- * only from END_USER_SHARE. tools/grafana/alerts.yml has the same number.
- */
-export const KEPT_WARN_SHARE = 0.75;
 
 /** A container keeps all replicas on one volume, so another shard or a successor would only need more of it. */
 export const ENLARGE_VOLUME = "enlarge the volume: see docs/operate/container.md#memory-and-disk";

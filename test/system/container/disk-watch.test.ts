@@ -90,13 +90,13 @@ test("the mark tells how much of each replica's working space the volume lacks",
   await expect.poll(shortfallMiB, { timeout: 30_000 }).toBe(30);
 });
 
-test("a second mark tells when the replicas use four fifths of their space, however much other programs use", async () => {
+test("a second mark tells when the replicas use three quarters of their space, however much other programs use", async () => {
   // Three replicas have 60 MiB, and the reserve has 512.
-  const { directory, volume } = await watched(1_000_000, 512 + 16, 3);
+  const { directory, volume } = await watched(1_000_000, 512 + 21, 3);
   const percent = () => statSync(path.join(directory, USED_DISK_FILE), { throwIfNoEntry: false })?.size;
   expect(percent()).toBeUndefined();
   for (const [freeMiB, expected] of [
-    [512 + 15, 80],
+    [512 + 20, 75],
     [100, 100],
     [5_000, undefined],
   ] as const) {

@@ -2,12 +2,11 @@
 
 import { expect, test } from "vitest";
 import { checkCapacity } from "../../../cli/doctor/capacity.ts";
-import { END_USER_SHARE } from "../../../common/keys/budget.ts";
+import { END_USER_SHARE, KEPT_WARN_SHARE } from "../../../common/keys/budget.ts";
 import { capacityOf } from "../../../durable/shard/telemetry/capacity.ts";
 import type { Capacity } from "../../../durable/wire/status.ts";
 import { THRESHOLDS } from "../../../routing/autopilot/thresholds.ts";
 import type { ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
-import { KEPT_WARN_SHARE } from "../../../worker/admin/storage-problems.ts";
 import { verdictOf } from "../../../worker/admin/verdict.ts";
 import { clusterView, replicaView, shardView } from "./view.ts";
 

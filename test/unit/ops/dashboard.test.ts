@@ -3,7 +3,7 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-import { KEPT_WARN_SHARE } from "../../../worker/admin/storage-problems.ts";
+import { KEPT_WARN_SHARE } from "../../../common/keys/budget.ts";
 import { METRICS, type Metric, type MetricName } from "../../../worker/telemetry/catalogue.ts";
 
 interface Step {
