@@ -183,6 +183,10 @@ export const COUNTED = [
   "scan done",
   "dead rows reclaimed",
   "living rows evicted",
+  "value evicted beside kept ones",
+  "value evicted after its slot has moved",
+  "plain value evicted under evict: true",
+  "evictable value stored in parts",
   "purges forgotten",
   // Transactions over shards.
   "replica struck in a transaction",
@@ -201,6 +205,7 @@ export const COUNTED = [
   "move of a slot planned",
   "move of a slot called off",
   "slot moved",
+  "evictable row copied to another shard",
   "move settled as called off",
   "shard added",
   "shard drained",

@@ -24,6 +24,8 @@ const WORKLOAD_OF: Partial<Record<Counted, WorkloadName>> = {
   "home lost": "lost_home",
   "lost home returned": "lost_home",
   "edge killed in a transaction": "transactions",
+  "plain value evicted under evict: true": "full",
+  "value evicted after its slot has moved": "reshard",
   "shard drained": "reshard",
   "chosen slots moved": "reshard",
   "move refused for want of room": "reshard",

@@ -308,7 +308,7 @@ class SimulationRun {
   /** Where targets had no room for slots they get it now, by a deployment. */
   #giveCapacity(): void {
     const { config, hosts } = this.#world;
-    if (config.storageBytesMax === undefined) return;
+    if (config.storageBytesMax === undefined && config.fillsQuota !== true) return;
     for (const host of hosts) host.crash("it may hold more");
   }
 

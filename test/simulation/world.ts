@@ -167,7 +167,7 @@ export class World {
     else if (config.ages !== undefined) this.workload = drawOldWorkload(config.seed);
     else if (config.memory !== undefined) this.workload = drawHeavyWorkload(config.seed);
     else if (config.queue !== undefined) this.workload = drawBulkyWorkload(config.seed);
-    else if (config.reshards) this.workload = drawMovingWorkload(config.seed);
+    else if (config.reshards) this.workload = drawMovingWorkload(config);
     else this.workload = config.isPlain ? NO_WORKLOAD : drawWorkload(config.seed);
     const used = [...this.keys, ...this.workload.objects.flatMap(({ keys }) => keys)];
     this.movingSlots = config.reshards ? [...new Set(used.map(slotOf))] : [];
@@ -275,15 +275,8 @@ export class World {
     });
   }
 
-  /** Until the storm is over, too little for all slots in some worlds. Nothing is evicted there: clients are refused instead. */
   get storage(): StorageOptions {
-    const { hasQuota, outcomeBytesMax, storageBytesMax } = this.config;
-    const quota = hasQuota === true ? { quotaBytesPerShard: storageBytesMax } : {};
-    const isTight = storageBytesMax !== undefined && this.isStormy;
-    const options = isTight
-      ? { storageBytesMax, namespaces: new Map([["", { evict: false, ...quota }]]) }
-      : storageFor(this.config.cluster.shards);
-    return { ...options, outcomeBytesMax };
+    return storageFor(this.config, this.isStormy);
   }
 
   /** Of the replicas that start now. */

@@ -18,6 +18,7 @@ import { textOf } from "../values.ts";
 export interface Cell {
   readonly text: string;
   readonly source?: number | undefined;
+  readonly isEvictable?: boolean | undefined;
 }
 
 export type Cells = ReadonlyMap<string, Cell>;
@@ -28,6 +29,8 @@ export interface CellOperation {
   readonly command: CellCommand;
   /** Absent where the outcome is open. */
   readonly told?: Outcome | undefined;
+  /** Whether a read has shown the value as evictable. Absent: the answer does not say. */
+  readonly showsEvictable?: boolean | undefined;
 }
 
 /** What a client would be told, without versions, and the cells afterwards. */
@@ -41,20 +44,33 @@ export const CELLS_MODEL: Model<Cells, CellOperation> = {
   initial: new Map(),
   keyOf: (cells) =>
     [...cells]
-      .map(([key, { text, source }]) => `${key}=${text}@${source ?? ""}`)
+      .map(([key, { text, source, isEvictable }]) => `${key}=${text}@${source ?? ""}${isEvictable === true ? "!" : ""}`)
       .sort()
       .join("&"),
-  step(cells, { command, told }) {
+  step(cells, { command, told, showsEvictable }) {
+    if (showsEvictable === (cells.get(command.key)?.isEvictable !== true)) return undefined;
     const { answer, after } = execute(cells, command);
     return told === undefined || answer === answerOf(told) ? after : undefined;
   },
 };
 
-/** One cell whose value may be evicted at any time: then it is as if it had never been there. */
-export const EVICTABLE_CELL_MODEL: Model<Cells, CellOperation> = {
-  ...CELLS_MODEL,
-  step: (cells, operation) => CELLS_MODEL.step(cells, operation) ?? CELLS_MODEL.step(CELLS_MODEL.initial, operation),
-};
+/**
+ * One cell whose value may be evicted at any time, if it was written as evictable or if the namespace `evictsAll`. It is then as if
+ * it had never been there. The state has all that the cell may hold, because an append with an open outcome does not show which.
+ */
+export function evictingModel(evictsAll: boolean): Model<readonly Cells[], CellOperation> {
+  const mayBeEvicted = (cells: Cells) => [...cells.values()].some(({ isEvictable }) => evictsAll || isEvictable);
+  return {
+    initial: [CELLS_MODEL.initial],
+    keyOf: (possible) => possible.map(CELLS_MODEL.keyOf).sort().join("|"),
+    step(possible, operation) {
+      const before = possible.some(mayBeEvicted) ? [...possible, CELLS_MODEL.initial] : possible;
+      const after = before.flatMap((cells) => CELLS_MODEL.step(cells, operation) ?? []);
+      const distinct = new Map(after.map((cells) => [CELLS_MODEL.keyOf(cells), cells]));
+      return distinct.size === 0 ? undefined : [...distinct.values()];
+    },
+  };
+}
 
 function execute(cells: Cells, command: CellCommand): Effect {
   if (command.kind === "get") return told(cells, `value ${shown(cells.get(command.key)?.text)}`);
@@ -67,7 +83,8 @@ function execute(cells: Cells, command: CellCommand): Effect {
   switch (kind) {
     case "put": {
       const previous = command.returnPrevious === true ? shown(cell?.text) : NOTHING;
-      const after = withCell(cells, key, { text: textOf(command.value), source: command.sourceVersion });
+      const { value, sourceVersion, isEvictable } = command;
+      const after = withCell(cells, key, { text: textOf(value), source: sourceVersion, isEvictable });
       return told(after, `stored ${isNew} ${previous}`);
     }
     case "delete": {

@@ -19,6 +19,7 @@ import { ElectionSafetyChecker } from "./election-safety.ts";
 import { ExpiryChecker } from "./expiry.ts";
 import { GroundTruth, type SharedTruth } from "./ground-truth.ts";
 import { IdleChecker } from "./idle.ts";
+import { KeptValuesChecker } from "./kept-values.ts";
 import { KeyOwnershipChecker } from "./key-ownership.ts";
 import { LeaderCompletenessChecker } from "./leader-completeness.ts";
 import { LeaderLeaseChecker } from "./leader-lease.ts";
@@ -56,10 +57,12 @@ export class Checks {
   readonly #placement = new PlacementChecker(this.reportOf("placement"));
   readonly #expiry = new ExpiryChecker(this.reportOf("nothing expired early"));
   readonly #purges = new PurgeChecker(this.reportOf("purge never undone"));
+  readonly #kept: KeptValuesChecker;
 
   constructor(world: World) {
     this.#world = world;
     this.distance = new DistanceChecker(world, this.reportOf("who is far away is not dead"));
+    this.#kept = new KeptValuesChecker(this.reportOf("kept values stay"), world.coverage);
     const { movingSlots, topology } = world;
     if (!world.config.reshards) return;
     const firstOwners = new Map(movingSlots.map((slot) => [slot, topology.slots[slot] ?? -1]));
@@ -78,7 +81,7 @@ export class Checks {
     const meaning = reshards ? () => undefined : this.reportOf("commands mean what they say");
     const model = new LogModel(others, meaning);
     const report = this.reportOf("applied once");
-    this.#truths.set(shard, new GroundTruth(shard, registers, report, model, others, this.#shared));
+    this.#truths.set(shard, new GroundTruth(shard, registers, report, model, others, this.#shared, this.#kept));
   }
 
   /** A resize is about to be published. */

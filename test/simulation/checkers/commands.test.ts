@@ -7,7 +7,7 @@ import { checkLinearizability } from "../../../verification/checkers/wing-gong-l
 import { collidingKeys } from "../../support/colliding-keys.ts";
 import { bytesOf } from "../values.ts";
 import type { CommandOperation, FillGrant, PurgeOperation } from "../workload/history.ts";
-import { CELLS_MODEL, type CellCommand, type CellOperation, type Cells, EVICTABLE_CELL_MODEL } from "./cells-model.ts";
+import { CELLS_MODEL, type CellCommand, type CellOperation, evictingModel } from "./cells-model.ts";
 import { checkFills } from "./fills.ts";
 import { checkLargeValues } from "./large-values.ts";
 import { checkLifetimes } from "./lifetimes.ts";
@@ -230,22 +230,45 @@ describe("cells", () => {
 });
 
 describe("a cell that may be evicted", () => {
-  const evictable = (...steps: readonly Step[]) => {
-    const timed = steps.map(([invokedMs, returnedMs, command, told]) => ({
-      op: { command, told },
-      invokedMs,
-      returnedMs,
+  type Shown = readonly [command: CellCommand, told?: Outcome | undefined, showsEvictable?: boolean];
+  const verdict = (evictsAll: boolean, ...steps: readonly Shown[]) => {
+    const timed = steps.map(([command, told, showsEvictable], at) => ({
+      op: { command, told, showsEvictable },
+      invokedMs: 2 * at,
+      returnedMs: told === undefined ? Number.POSITIVE_INFINITY : 2 * at + 1,
     }));
-    return checkLinearizability<Cells, CellOperation>(timed, EVICTABLE_CELL_MODEL).kind;
+    return checkLinearizability(timed, evictingModel(evictsAll)).kind;
   };
+  const kept: Shown = [put("1"), stored(1)];
+  const evictable: Shown = [put("1", { isEvictable: true }), stored(1)];
+  const append: CellCommand = { kind: "append", ...at, value: bytesOf("2"), contentType: "" };
+  const increment: Shown = [
+    { kind: "increment", ...at, by: "1" },
+    { kind: "number", value: "2", version: 2, created: false },
+  ];
+  const touch: Shown = [
+    { kind: "touch", ...at },
+    { kind: "touched", version: 1 },
+  ];
+  const gone: Shown = [read("k"), found()];
 
-  it("may be gone at any time, and never comes back", () => {
-    expect(evictable([0, 1, put("v1"), stored(1)], [2, 3, read("k"), found()])).toBe("linearizable");
-    expect(evictable([0, 1, put("v1"), stored(1)], [2, 3, put("v2"), stored(2)])).toBe("linearizable");
-    const back: Step = [4, 5, read("k"), found("v1")];
-    expect(evictable([0, 1, put("v1"), stored(1)], [2, 3, read("k"), found()], back)).toBe("violation");
-    expect(evictable([0, 1, put("v1"), stored(1)], [2, 3, put("v2"), stored(2)], back)).toBe("violation");
-  });
+  it.each<[string, boolean, ...Shown[]]>([
+    ["an evictable value that is gone", false, evictable, gone],
+    ["one that is gone after a touch", false, evictable, touch, [read("k"), found("1"), true], gone],
+    ["one that a write no longer finds", false, evictable, [put("2"), stored(2)]],
+    ["one that an append with an open outcome has not found", false, evictable, [append], [read("k"), found("2")]],
+    ["a plain value that is gone under evict: true", true, kept, gone],
+  ])("allows %s", (_name, evictsAll, ...steps) => expect(verdict(evictsAll, ...steps)).toBe("linearizable"));
+
+  it.each<[string, ...Shown[]]>([
+    ["a kept value that is gone", kept, gone],
+    ["one that has replaced an evictable value", evictable, [put("2"), stored(2, undefined, false)], gone],
+    ["one that an append has made kept", evictable, [append, stored(2, undefined, false)], gone],
+    ["one that an increment has made kept", evictable, increment, gone],
+    ["an evicted value that comes back", evictable, gone, [read("k"), found("1")]],
+    ["a kept value that is shown as evictable", kept, [read("k"), found("1"), true]],
+    ["an evictable value that is shown as kept", evictable, [read("k"), found("1"), false]],
+  ])("refuses %s", (_name, ...steps) => expect(verdict(false, ...steps)).toBe("violation"));
 });
 
 // --- locks ---

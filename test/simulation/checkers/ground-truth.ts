@@ -9,6 +9,7 @@ import type { SlotTable } from "../../../durable/store/state/slots.ts";
 import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { textOf } from "../values.ts";
+import type { KeptValuesChecker } from "./kept-values.ts";
 import { LogModel } from "./log-model.ts";
 import { type RowState, rowStateOf } from "./recent-changes.ts";
 import type { Report } from "./report.ts";
@@ -79,6 +80,7 @@ export class GroundTruth {
   /** What the same log means to somebody else. */
   readonly model: LogModel;
   readonly #shared: SharedTruth | undefined;
+  readonly #kept: KeptValuesChecker | undefined;
   /** By slot, of those that move. */
   readonly #spans = new Map<number, SlotSpan[]>();
 
@@ -90,6 +92,7 @@ export class GroundTruth {
     model = new LogModel(keys, report),
     otherKeys: readonly string[] = [],
     shared?: SharedTruth,
+    kept?: KeptValuesChecker,
   ) {
     this.shard = shard;
     this.#keys = [...keys, ...otherKeys];
@@ -97,6 +100,7 @@ export class GroundTruth {
     this.model = model;
     this.#store = new Store(NOTHING_STORED, EMPTY_STORE_STATE);
     this.#shared = shared;
+    this.#kept = kept;
     for (const key of this.#keys) this.rows.set(key, [rowStateOf(this.#store, key, 0)]);
     for (const [slot, owner] of shared?.firstOwners ?? []) {
       const toIndex = Number.POSITIVE_INFINITY;
@@ -129,7 +133,9 @@ export class GroundTruth {
     if (entry.kind === "batch") {
       const { mutations, stampMs } = decodeBatch(entry.data);
       latestStampMs = Math.max(latestStampMs, stampMs);
+      this.#kept?.applying(this.#store, entry.index, mutations);
       const outcomes = this.#store.apply({ mutations, stampMs });
+      this.#kept?.applied(this.#store, entry.index);
       this.#noteRows(entry.index);
       this.model.append(entry.index, { mutations, stampMs }, outcomes);
       for (const mutation of mutations) if (mutation.kind === "move") this.#noteSpan(entry.index, mutation.slot);
@@ -233,6 +239,7 @@ function stateHash(store: Store, keys: readonly string[]): number {
     hash = Math.imul(hash ^ (entry?.version ?? 0), 16_777_619);
     if (entry === undefined) continue;
     hash = Math.imul(hash ^ ((entry.expiresMs ?? 1) % 4_294_967_291), 16_777_619);
+    if (entry.extras?.isEvictable === true) hash = Math.imul(~hash, 16_777_619);
     for (const byte of entry.value) hash = Math.imul(hash ^ byte, 16_777_619);
   }
   return hash;

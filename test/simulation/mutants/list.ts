@@ -3,6 +3,7 @@
 
 import { COMPACTION } from "./compaction.ts";
 import { EDGE_HITS } from "./edge-hits.ts";
+import { EVICTION } from "./eviction.ts";
 import { IDEMPOTENCY } from "./idempotency.ts";
 import { LEADER_LEASES } from "./leader-leases.ts";
 import { MEMBERSHIP } from "./membership.ts";
@@ -33,6 +34,7 @@ export const MUTANTS_BY_PROTOCOL: Readonly<Record<string, readonly Mutant[]>> = 
   "Recent changes": RECENT_CHANGES,
   Recovery: RECOVERY,
   "Storage limits": STORAGE_LIMITS,
+  Eviction: EVICTION,
   "Periodic compaction": COMPACTION,
 };
 

@@ -4,14 +4,9 @@
 import { CLOCK_SKEW_MS_MAX } from "../../../common/time/replica-timing.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { checkLinearizability, type Model } from "../../../verification/checkers/wing-gong-lowe.ts";
-import {
-  CELLS_MODEL,
-  type CellCommand,
-  type CellOperation,
-  type Cells as CellsState,
-  EVICTABLE_CELL_MODEL,
-} from "../checkers/cells-model.ts";
+import { CELLS_MODEL, type CellCommand, type CellOperation, evictingModel } from "../checkers/cells-model.ts";
 import { checkFills } from "../checkers/fills.ts";
+import { CACHE_NAMESPACE } from "../checkers/kept-values.ts";
 import { checkLargeValues } from "../checkers/large-values.ts";
 import { checkLifetimes } from "../checkers/lifetimes.ts";
 import { checkLock } from "../checkers/locks.ts";
@@ -87,7 +82,8 @@ function judgeObject(
   if (object instanceof Cells) judgeCells(object.name, history.of(object.name), CELLS_MODEL, world, linearizability);
   else if (object instanceof Evictable) {
     const byKey = Map.groupBy(history.of(object.name), ({ command }) => command.key);
-    for (const ofKey of byKey.values()) judgeCells(object.name, ofKey, EVICTABLE_CELL_MODEL, world, linearizability);
+    const model = evictingModel(object.name === CACHE_NAMESPACE);
+    for (const ofKey of byKey.values()) judgeCells(object.name, ofKey, model, world, linearizability);
   } else if (object instanceof Tagged) object.judge(reportOf("purge never undone"));
   else if (object instanceof Repeats) object.judge(reportOf("applied once"));
   else if (object instanceof Lock) {
@@ -113,10 +109,10 @@ function judgeObject(
 }
 
 /** The commands are all about keys of one slot. */
-function judgeCells(
+function judgeCells<State>(
   name: string,
   commands: readonly CommandOperation[],
-  model: Model<CellsState, CellOperation>,
+  model: Model<State, CellOperation>,
   world: World,
   { report, gaveUp }: { readonly report: Report; readonly gaveUp: Report },
 ): void {
@@ -124,7 +120,7 @@ function judgeCells(
   if (first === undefined) return;
   const { checks } = world;
   const timed = commands.flatMap((operation) => {
-    const { command, told, outcome, met, from, invokedMs, returnedMs } = operation;
+    const { command, told, outcome, met, from, entry, invokedMs, returnedMs } = operation;
     const isRead = command.kind === "get";
     const isPart = outcome === "ok" ? !isRead || met === "strong" : outcome === "unknown" && !isRead;
     // What never got into the log need not be tried at every place. If it was seen all the same, nothing will explain it.
@@ -134,9 +130,12 @@ function judgeCells(
     // Where slots move, the log names no place. Unknown outcomes then come last, or the search would try all their subsets.
     const answeredAt = outcome === "unknown" ? Number.MAX_SAFE_INTEGER : from?.index;
     const likelyAt = checks.placeOf(command) ?? (isRead ? behind(answeredAt) : answeredAt);
-    return [{ op: { command: command as CellCommand, told, operation }, invokedMs, returnedMs, likelyAt }];
+    const showsEvictable = entry && entry.extras?.isEvictable === true;
+    return [
+      { op: { command: command as CellCommand, told, showsEvictable, operation }, invokedMs, returnedMs, likelyAt },
+    ];
   });
-  const result = checkLinearizability<CellsState, Judged>(timed, model, STEPS_MAX);
+  const result = checkLinearizability<State, Judged>(timed, model, STEPS_MAX);
   if (result.kind === "undecided") gaveUp(`the history of ${name} is too long to be judged`);
   if (result.kind !== "violation") return;
   const next = result.blocked.map(({ operation }) => describeCommand(operation)).join("\n");

@@ -31,6 +31,7 @@ export class Uploads implements WorkloadObject {
     const count = 2 + random.below(PARTS_MAX - 1);
     const forgotten = random.chance(0.25) ? random.below(count) : undefined;
     const texts = new Map<number, string>();
+    const flag = random.fork(name).chance(0.5) ? ({ isEvictable: true } as const) : {};
     const upload = { name, count, texts, begunMs: actor.nowMs, staged: 0 };
     history.uploads.push(upload);
     let bytes = 0;
@@ -46,14 +47,16 @@ export class Uploads implements WorkloadObject {
         upload: name,
         part,
         value: bytesOf(text),
+        ...flag,
       });
       if (isStaged(staged)) upload.staged++;
       else if (random.chance(0.7)) return;
     }
     const parts = { upload: name, count, bytes };
-    const put = { kind: "put", slot, key, value: NOTHING, contentType: "text/plain", parts } as const;
+    const put = { kind: "put", slot, key, value: NOTHING, contentType: "text/plain", parts, ...flag } as const;
     const { told } = await actor.write(this.name, put);
     if (told?.kind === "stored") world.coverage.count("value stored in parts");
+    if (told?.kind === "stored" && "isEvictable" in flag) world.coverage.count("evictable value stored in parts");
     if (told?.kind === "incomplete_upload") world.coverage.count("incomplete upload refused");
   }
 

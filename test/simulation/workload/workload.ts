@@ -4,13 +4,14 @@
 import { SeededRandom } from "../../support/random.ts";
 import type { Report } from "../checkers/report.ts";
 import type { Edge } from "../edge.ts";
+import type { SwarmConfig } from "../swarm.ts";
 import type { World } from "../world.ts";
 import { Actor, type WorkloadObject } from "./actor.ts";
 import { Boundaries } from "./boundaries.ts";
 import { Bulky } from "./bulky.ts";
 import { Cache } from "./cache.ts";
 import { Cells, MANY_BATCHES } from "./cells.ts";
-import { Evictable } from "./evictable.ts";
+import { Evictable, SMALL_VALUE_BYTES } from "./evictable.ts";
 import { Heavy } from "./heavy.ts";
 import { WorkloadHistory } from "./history.ts";
 import { judge } from "./judge.ts";
@@ -35,7 +36,7 @@ export interface WorkloadConfig {
 export const NO_WORKLOAD: WorkloadConfig = { actors: 0, thinkMs: 0, objects: [] };
 
 /** For worlds in which slots move: objects that can be judged without knowing which log has what. */
-export function drawMovingWorkload(seed: number | string): WorkloadConfig {
+export function drawMovingWorkload({ seed, storageBytesMax, fillsQuota }: SwarmConfig): WorkloadConfig {
   const random = new SeededRandom(seed, "workload");
   const objects: readonly WorkloadObject[] = [
     new Cells("one"),
@@ -46,7 +47,13 @@ export function drawMovingWorkload(seed: number | string): WorkloadConfig {
   ];
   const chosen = random.shuffled(objects).slice(0, 2 + random.below(2));
   const repeats = random.fork("repeats").chance(0.4) ? [new Repeats()] : [];
-  return { actors: 2 + random.below(2), thinkMs: random.logarithmic(20, 150), objects: [...chosen, ...repeats] };
+  const isTight = storageBytesMax !== undefined;
+  const mixed = isTight || fillsQuota === true ? [new Evictable(random, isTight ? SMALL_VALUE_BYTES : undefined)] : [];
+  return {
+    actors: 2 + random.below(2),
+    thinkMs: random.logarithmic(20, 150),
+    objects: [...chosen, ...repeats, ...mixed],
+  };
 }
 
 /** For those in which somebody purges all the time. */
@@ -74,7 +81,7 @@ export function drawCellsWorkload(seed: number | string): WorkloadConfig {
   return {
     actors: 4,
     thinkMs: random.logarithmic(10, 40),
-    objects: [new Cells("one", MANY_BATCHES), new Cells("two", MANY_BATCHES)],
+    objects: [new Cells("one", MANY_BATCHES), new Cells("two", MANY_BATCHES), new Evictable(random, SMALL_VALUE_BYTES)],
   };
 }
 
@@ -143,7 +150,7 @@ export function drawWorkload(seed: number | string): WorkloadConfig {
     () => new Cache(),
     () => new Uploads(),
     () => new Scans(),
-    () => new Evictable(),
+    () => new Evictable(random),
     () => new Lifetimes(),
     () => new Boundaries(),
   ];
