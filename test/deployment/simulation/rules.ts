@@ -54,6 +54,10 @@ export const RULES = [
   "a lock has one holder",
   "a free lock is not refused",
   "a KV read has one allowed result",
+  "a kept value stays",
+  "a kept value stays while its namespace evicts",
+  "only kept data refuses a write",
+  "a full shard fails no getOrSet",
   "removed data leaves every row",
   "a live marker is read",
 ] as const;

@@ -105,7 +105,7 @@ function planRun(world: World, options: RunOptions) {
 function drawWorkloads(random: SeededRandom): readonly string[] {
   const others = Object.keys(WORKLOADS).filter((name) => name !== "erasure");
   const drawn = random.shuffled(others).slice(0, 1 + random.below(3));
-  // A small storage budget would evict the data of other workloads, and drifting clocks would break their rules.
+  // A small storage budget would refuse the writes of other workloads, and drifting clocks would break their rules.
   if (drawn[0] === "capacity" || drawn[0] === "hits") return [drawn[0]];
   if (drawn.length === 1 || !random.fork("has erasure").chance(ERASURE_SHARE)) return drawn;
   return drawn.length === 2 ? [...drawn, "erasure"] : ["erasure"];

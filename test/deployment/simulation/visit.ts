@@ -63,18 +63,22 @@ export class Visit {
     return this.invocation.isolate.worker.application;
   }
 
-  /** A client of all homes. Its hidden errors go to the calls that are open. */
-  rootClient(options: ClientOptions = {}): Halo {
+  /** A client of all homes. Its hidden errors go to the calls that are open. With a `token`, it uses HTTP. */
+  rootClient(options: ClientOptions = {}, token?: string): Halo {
     const { entrypoint, worker } = this.invocation.isolate;
     const connections = {
       embedded: { binding: this.edge.isolate % 2 === 0 ? worker.embedded : alwaysRequesting(worker.embedded) },
       service: { binding: entrypoint as HaloBinding },
-      http: { url: ORIGIN, token: TOKEN },
+      http: { url: ORIGIN, token: token ?? TOKEN },
     };
     const onError = (error: CallError) => {
       for (const call of this.#open) call.hidden.push(error);
     };
-    return new this.app.Halo({ onError, ...options, ...connections[this.edge.connection] });
+    return new this.app.Halo({
+      onError,
+      ...options,
+      ...connections[token === undefined ? this.edge.connection : "http"],
+    });
   }
 
   /**
@@ -88,8 +92,8 @@ export class Visit {
     };
   }
 
-  client({ namespace, home }: Space, options: ClientOptions = {}): Halo {
-    const halo = this.rootClient({ ...(namespace !== "" && { namespace }), ...options });
+  client({ namespace, home }: Space, options: ClientOptions = {}, token?: string): Halo {
+    const halo = this.rootClient({ ...(namespace !== "" && { namespace }), ...options }, token);
     return this.#world.homes.length === 1 && this.random.chance(0.8) ? halo : halo.at(home);
   }
 

@@ -67,8 +67,8 @@ export class World {
   /** Each is called at the end of the run, for example to close another deployment. */
   readonly onClose = new Set<() => void>();
   /** What a workload stores in a lowered storage budget. Undefined: the budget is ample. */
-  filledWith: "a cache" | "unevictable data" | undefined;
-  /** Whether a workload fills a namespace that has a quota or is unevictable. Nothing else may prevent shrinking. */
+  filledWith: "a cache" | "kept data" | undefined;
+  /** Whether a workload fills a namespace up to a quota, or with kept values. Nothing else may prevent shrinking. */
   hasLimitedData = false;
   #visits = 0;
 

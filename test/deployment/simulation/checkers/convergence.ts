@@ -210,7 +210,7 @@ export function checkGrowth(world: World): void {
 
 /** A reason of the autopilot counts only if a workload or a fault can have caused it. */
 function needsShardsForData({ log, health, filledWith, hasLimitedData }: World): boolean {
-  if (filledWith === "unevictable data") return true;
+  if (filledWith === "kept data") return true;
   const reasons = log.filter(({ event }) => event === "autopilot_decision").map(({ reason }) => `${reason}`);
   if (hasLimitedData) return reasons.some((text) => /cannot be evicted|its quota/.test(text));
   return (

@@ -83,7 +83,7 @@ function checkCall(world: World, call: Call): void {
   const isLimited =
     (call.exhausted !== undefined && /subrequest/.test(failure.message)) ||
     (active.some(({ kind }) => kind === "spending_limit") && /spending/.test(failure.message));
-  if (failure.name === "HaloFullError" && !isFull && !isLimited && world.filledWith !== "unevictable data")
+  if (failure.name === "HaloFullError" && !isFull && !isLimited && world.filledWith !== "kept data")
     report("full without a limit", failure);
   if (call.role === "impatient" || failure !== error || failure.name === "HaloBatchError") return;
   // If a limit of the platform is all that is wrong, no call reaches an object, and the error must say why.

@@ -17,7 +17,7 @@ import { type HttpCall, httpCall } from "./http-call.ts";
 import type { Workload } from "./workload.ts";
 
 const KEYS = ["a/1", "a/2", "a/b/3", "b/a/1", `${RESPONSE_PREFIX}1`];
-/** A full shard evicts only from the first. */
+/** A token with prefixes that names no namespace reaches only the first. */
 const NAMESPACES = ["access", "access.kept", "kv.access", "anon.access"];
 const SCOPED = Array.from({ length: 10 }, (_, at) => `halo_t${at >> 1}_${`${at}`.repeat(32)}`);
 const PREVIOUS_ROOTS = ["previous-root-token-0", "previous-root-token-1"];

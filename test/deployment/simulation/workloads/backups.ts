@@ -300,6 +300,7 @@ function drawSetOptions(random: SeededRandom, nowMs: number): Options {
       tags: [["x"], ["x", "são paulo, 東"]],
       metadata: ["plain", '{"city":"São Paulo"}'],
       sourceVersion: [0, 1, 2, 3],
+      evictable: [true, false],
     },
     random.pick([0.3, 0.9]),
   );
@@ -356,6 +357,7 @@ function matches(entry: Entry, { text, options, call }: Value): boolean {
   return (
     entry.value === text &&
     entry.contentType === "application/json" &&
+    entry.evictable === (options.evictable || undefined) &&
     kept.every((name) => isDeepStrictEqual(entry[name], options[name])) &&
     untilMs >= freshUntilMs(options, call.startMs) - EXPIRY_SLACK_MS &&
     // An import starts a sliding lifetime again.

@@ -108,7 +108,7 @@ export class Erasure implements Workload {
   constructor(world: World, isAlone: boolean) {
     this.#world = world;
     this.#isAlone = isAlone;
-    this.#space = world.addSpace("erasure", { evict: false });
+    this.#space = world.addSpace("erasure");
   }
 
   /** The data that must leave all rows. A write with an unknown outcome may take effect after the removal. */

@@ -61,7 +61,7 @@ class Monitoring implements Workload {
 
   constructor(world: World, random: SeededRandom) {
     this.#world = world;
-    this.#space = world.addSpace("monitoring", { evict: false });
+    this.#space = world.addSpace("monitoring");
     this.#watchesLeft = world.settings.HALO_PLAN === "free" && random.chance(0.5) ? 1 : 0;
   }
 

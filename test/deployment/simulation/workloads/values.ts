@@ -75,7 +75,7 @@ class Values implements Workload {
   constructor(world: World, random: SeededRandom, mix: Mix) {
     const settings = drawOptions<{ ttlMs: number; evict: boolean }>(random, {
       ttlMs: DURATIONS_MS.slice(3),
-      evict: [false],
+      evict: [false, true],
     });
     const space = world.addSpace(mix.namespace, settings);
     const otherHomes = world.homes.filter((home) => home !== space.home);

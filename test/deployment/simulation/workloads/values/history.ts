@@ -69,7 +69,7 @@ export class History {
   readonly purges: { readonly call: Call<boolean>; readonly scope: PurgeScope }[] = [];
   readonly #world: World;
   readonly #settings: HistorySettings;
-  /** The times at which any value may be evicted. */
+  /** The times at which evictable values may be evicted. */
   #evictions: readonly Span[] = [];
   /** For each count: the keys that it may have included, and those that it may have left out. */
   readonly #counted = new Map<ReadRecord, { readonly present: Set<string>; readonly absent: Set<string> }>();
@@ -132,7 +132,9 @@ export class History {
         ...this.#readStep(read, key),
         after: made.filter(({ call }) => isOwnEarlier(call, read.call)),
       }));
-    const evict = (state: State) => [{ ...state, entry: undefined }];
+    const evict = (state: State) => [
+      (this.#settings.evict ?? state.entry?.evictable) ? { ...state, entry: undefined } : state,
+    ];
     const evictions = this.#evictions.flatMap(([fromMs, untilMs]) =>
       changes.slice(0, 1).map(({ call }): CallStep => ({ call, fromMs, untilMs, times: "any", apply: evict })),
     );

@@ -8,7 +8,7 @@ export const NEVER = Number.POSITIVE_INFINITY;
 /** The earliest and the latest value of a time. */
 export type Span = readonly [fromMs: number, untilMs: number];
 
-export interface Entry extends Pick<SetOptions, "tags" | "metadata" | "sourceVersion" | "slidingMs"> {
+export interface Entry extends Pick<SetOptions, "tags" | "metadata" | "sourceVersion" | "slidingMs" | "evictable"> {
   readonly value: string;
   /** Undefined: its writer has not learned the version. */
   readonly version: number | undefined;
@@ -35,7 +35,7 @@ export interface Write {
 }
 
 /** What a caller has learned. Only the fields that are present are compared. */
-export interface Answer extends Partial<Pick<Entry, "version" | "tags" | "metadata" | "sourceVersion">> {
+export interface Answer extends Partial<Pick<Entry, "version" | "tags" | "metadata" | "sourceVersion" | "evictable">> {
   /** The slug of a refusal that depends on the entry. */
   readonly problem?: string | undefined;
   readonly exists?: boolean;
@@ -113,7 +113,8 @@ export function afterWrite(state: State, phase: Phase, write: Write, answer: Ans
   const { version } = answer ?? {};
   if (version !== undefined && version <= state.versionMax) return [];
   const { tags, metadata, sourceVersion } = write.options;
-  const entry = { tags: tags?.map(lowerCase), metadata, sourceVersion, ...times, ...kept, value, version };
+  const evictable = (write.op === "set" && write.options.evictable) || undefined;
+  const entry = { tags: tags?.map(lowerCase), metadata, sourceVersion, ...times, ...kept, value, version, evictable };
   return result({ ...found, version, ...(isNumber && { value }) }, { entry, versionMax: version ?? state.versionMax });
 }
 

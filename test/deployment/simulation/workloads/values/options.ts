@@ -53,7 +53,12 @@ export function drawConditions(random: SeededRandom, version: number, value: str
 export function drawOwnOptions(random: SeededRandom, op: Write["op"]): Write["options"] {
   type Own<Options> = Omit<Options, keyof (Lifetime & Conditions & WriteOptions)>;
   if (op === "set") {
-    const table = { tags: TAGS, metadata: ["m", "Zoë, 100%", ' "q" '], sourceVersion: [undefined, 0, 1, 2, 3] };
+    const table = {
+      tags: TAGS,
+      metadata: ["m", "Zoë, 100%", ' "q" '],
+      sourceVersion: [undefined, 0, 1, 2, 3],
+      evictable: [true, true, false],
+    };
     return drawOptions<Own<SetOptions>>(random, table, 0.55);
   }
   if (!op.startsWith("increment")) return {};

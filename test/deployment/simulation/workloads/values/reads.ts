@@ -89,8 +89,8 @@ export function read(
 
 function answerOf(entry: (EntryInfo & { readonly value?: string | undefined }) | undefined): Answer | undefined {
   if (entry === undefined) return undefined;
-  const { version, tags, metadata, sourceVersion, isStale, value } = entry;
-  return { version, tags, metadata, sourceVersion, isStale, ...("value" in entry && { value }) };
+  const { version, tags, metadata, sourceVersion, evictable, isStale, value } = entry;
+  return { version, tags, metadata, sourceVersion, evictable, isStale, ...("value" in entry && { value }) };
 }
 
 const summaryOf = (found: ReadonlyMap<string, Answer>) =>
