@@ -8,6 +8,7 @@ import { type Change, type Config, changed, type Json } from "../project/change.
 import { copyOfInherited, environmentsOf, inherits, ownPlaceOf, valueIn } from "../project/environments.ts";
 import { DATE_MIN } from "./compatibility.ts";
 import { hasExportedObjects, listAt, problemsOf, undeclaredClasses, variablesOf } from "./requirements.ts";
+import { hasVersionBinding } from "./version-binding.ts";
 
 /** The inherited fields that `init` changes, each with a value that has the same effect as leaving the field out. */
 const EMPTY = {
@@ -60,23 +61,25 @@ export function environmentNotes(before: Config, after: Config, environment: str
       .filter((field) => before[field] !== undefined && inherits(before, name, field) && !inherits(after, name, field))
       .map((field) => `The environment ${name} has its own ${field} now: make later changes there too.`),
   );
-  const hasSize = (name: string | undefined) => variablesOf(after, name).HALO_REPLICAS !== undefined;
-  return [...copied, ...pendingNotes(after, environment, "init", hasSize)];
+  const needsVersion = hasVersionBinding(after, environment);
+  const isReady = (name: string | undefined) =>
+    variablesOf(after, name).HALO_REPLICAS !== undefined && (!needsVersion || hasVersionBinding(after, name));
+  return [...copied, ...pendingNotes(after, environment, "init", isReady)];
 }
 
 /**
- * Returns a sentence for each other environment, the top level included, that runs the same entry file and would fail
- * at its first call to Halo. `command` is the command that adds Halo to such an environment.
+ * Returns a sentence for each other environment, the top level included, that runs the same entry file and lacks
+ * something that `command` adds.
  */
 export function pendingNotes(
   config: Config,
   environment: string | undefined,
   command: string,
-  hasHalo: (name: string | undefined) => boolean,
+  isReady: (name: string | undefined) => boolean,
 ): readonly string[] {
   const main = valueIn(config, environment, "main");
   return [undefined, ...environmentsOf(config)]
-    .filter((name) => name !== environment && valueIn(config, name, "main") === main && !hasHalo(name))
+    .filter((name) => name !== environment && valueIn(config, name, "main") === main && !isReady(name))
     .map((name) =>
       name === undefined
         ? `Before you deploy without --env, run \`npx halo-cache ${command}\`.`

@@ -14,7 +14,8 @@ export function cfLines(changes: readonly Change[]): readonly string[] {
   const own = changes.map((each) => (each.path[0] === "env" ? { ...each, path: each.path.slice(2) } : each));
   // Leaves out the bundler's options, which do not belong in cloudflare.config.ts.
   const { minify: _, upload_source_maps: __, ...fields } = changed({}, own) ?? {};
-  const { exports = {}, migrations = [], triggers, vars = {}, services = [], ...others } = fields as Fields;
+  const { exports = {}, migrations = [], triggers, ...rest } = fields as Fields;
+  const { vars = {}, services = [], version_metadata: metadata, ...others } = rest;
   const classes = [...Object.keys(exports), ...migrations.flatMap((each) => each.new_sqlite_classes)];
   const objects = classes.map((name) => `${name}: exports.durableObject({ storage: "sqlite" })`);
   const crons = (triggers?.crons ?? []).map((schedule) => `triggers.scheduled(${literal({ schedule })})`);
@@ -24,10 +25,11 @@ export function cfLines(changes: readonly Change[]): readonly string[] {
   const workers = services.map(
     (each) => `${each.binding}: bindings.worker(${literal({ worker: each.service, exportName: each.entrypoint })})`,
   );
+  const version = metadata === undefined ? [] : [`${metadata.binding}: bindings.versionMetadata()`];
   return [
     ...block("exports", objects),
     ...(crons.length === 0 ? [] : [`triggers: [${crons.join(", ")}],`]),
-    ...block("env", [...variables, ...workers]),
+    ...block("env", [...variables, ...workers, ...version]),
     ...Object.entries(others).map((each) => `${property(each)},`),
   ];
 }
@@ -39,6 +41,7 @@ interface Fields {
   readonly triggers?: { readonly crons: readonly string[] };
   readonly vars?: Config;
   readonly services?: readonly Config[];
+  readonly version_metadata?: { readonly binding: string };
 }
 
 function block(name: string, entries: readonly string[]): readonly string[] {

@@ -77,6 +77,8 @@ test.each([
   [["--beside"], 'HALO: bindings.worker({ worker: "shop-halo", exportName: "HaloEntrypoint" })'],
   [["--replace-kv", "S"], 'HALO_KV: bindings.json({"S":{"namespace":"kv.s","read":"kv"}})'],
   [[], "compatibilityFlags: ["],
+  [[], "CF_VERSION_METADATA: bindings.versionMetadata()"],
+  [["--beside"], "CF_VERSION_METADATA: bindings.versionMetadata()"],
 ])("init %j prints its changes in the syntax of cf", async (args, line) => {
   await migrated(() => ({ compatibility_date: "2025-10-01", kv_namespaces: [{ binding: "S", id: "1" }] }));
   expect((await declaration(...args)).join()).toContain(line);

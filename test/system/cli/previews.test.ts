@@ -22,6 +22,7 @@ const TOML = 'name = "app"\nmain = "src/index.ts"\ncompatibility_date = "2026-11
 const FREE = { HALO_PLAN: "free", HALO_REPLICAS: "1" };
 const PAID = { HALO_PLAN: "paid", HALO_REPLICAS: "3" };
 const EU = { HALO_JURISDICTION: "eu" };
+const VERSION = { version_metadata: { binding: "CF_VERSION_METADATA" } };
 const kv = (...names: string[]) => ({ kv_namespaces: names.map((binding) => ({ binding, id: `id-${binding}` })) });
 const entry = (name: string) => ({ namespace: `kv.${name}`, read: "kv" });
 const to = (service: string, binding = "HALO", entrypoint = "HaloEntrypoint") => ({ binding, service, entrypoint });
@@ -78,7 +79,7 @@ describe("Halo inside the Worker", () => {
     expect(await init(project, "--dry-run")).toMatch(/^\+.*HALO_PLAN/m);
     expect(await warnings(project)).toEqual([expect.stringMatching(/lack .*HALO_REPLICAS, HALO_PLAN: .* init /)]);
     await init(project);
-    expect(await blockOf(project)).toEqual({ vars: FREE });
+    expect(await blockOf(project)).toEqual({ ...VERSION, vars: FREE });
     expect(await warnings(project)).toEqual([]);
   });
 
@@ -88,7 +89,7 @@ describe("Halo inside the Worker", () => {
     const vars = { ...shared, ...secrets, HALO_INCARNATION: "2:enam", HALO_API_KEY: "a", OTHER: "b" };
     const project = await createProject({ vars, previews: {} });
     await init(project, "--http");
-    expect(await blockOf(project)).toEqual({ vars: { ...FREE, ...shared } });
+    expect(await blockOf(project)).toEqual({ ...VERSION, vars: { ...FREE, ...shared } });
   });
 
   test("a new value of the Worker leaves the block's value, and init says so", async () => {
@@ -132,7 +133,7 @@ describe("Halo inside the Worker", () => {
   ])("an environment's own block in $name gets only that environment's settings", async ({ config }) => {
     const project = await createProject(config);
     await init(project, "--env", "live", "--plan", "paid");
-    expect([await blockOf(project), await blockOf(project, "live")]).toEqual([{}, { vars: PAID }]);
+    expect([await blockOf(project), await blockOf(project, "live")]).toEqual([{}, { ...VERSION, vars: PAID }]);
   });
 
   test.each([
@@ -149,7 +150,11 @@ describe("Halo inside the Worker", () => {
     expect(await init(project, "--env", "live", "--plan", "paid", "--jurisdiction", "eu")).toContain(
       "its own previews",
     );
-    expect(await blockOf(project, "live")).toEqual({ ...kv("A"), vars: { HALO_SHARDS: "1", ...PAID, ...EU } });
+    expect(await blockOf(project, "live")).toEqual({
+      ...kv("A"),
+      ...VERSION,
+      vars: { HALO_SHARDS: "1", ...PAID, ...EU },
+    });
     expect(await blockOf(project)).toEqual(top);
     expect(await warnings(project, "--env", "live")).toEqual([]);
   });
@@ -165,10 +170,10 @@ describe("Halo beside the Worker", () => {
   const NONE = /no binding to Halo.*bind HALO in previews\.services to a separate environment of Halo/;
   const SHARED = /production's Halo, app-halo.* to a separate environment of Halo/;
 
-  test("init leaves the block as it is, and doctor judges its bindings", async () => {
+  test("init binds the block to no Halo, and doctor judges its bindings", async () => {
     const project = await createProject({ previews: {} });
     expect(await init(project, "--beside")).toMatch(NONE);
-    expect(await blockOf(project)).toEqual({});
+    expect(await blockOf(project)).toEqual(VERSION);
     for (const [services, expected] of [
       [undefined, [NONE]],
       [[to("<REPLACE_ME>")], [NONE]],
@@ -273,7 +278,8 @@ test("`wrangler preview` uploads Halo's settings and classes, and nothing else o
     env,
   });
   const variables = Object.entries({ ...PAID, ...EU }).map(([name, text]) => [name, { type: "plain_text", text }]);
-  expect(api.deployments.map((each) => each.env)).toEqual([Object.fromEntries(variables)]);
+  const version = { CF_VERSION_METADATA: { type: "version_metadata" } };
+  expect(api.deployments.map((each) => each.env)).toEqual([{ ...Object.fromEntries(variables), ...version }]);
   expect(api.deployments[0]?.migrations).toMatchObject({
     steps: [{ new_sqlite_classes: ["HaloReplica", "HaloDirectory"] }],
   });
