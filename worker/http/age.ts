@@ -27,6 +27,14 @@ export function replyCacheControl({ modifiedMs, expiresMs, extras }: EntryTimes)
   return `${maxAge}${revalidate}${window("stale-if-error", extras.staleIfErrorMs)}`;
 }
 
+/** Shortens the times of `replyCacheControl`, so that no cache uses the reply beyond this age, not even as a stale one. */
+export function endingAtAge(cacheControl: string, lastAgeSeconds: number): string {
+  const freshSeconds = Math.min(Number(/max-age=(\d+)/.exec(cacheControl)?.[1] ?? 0), lastAgeSeconds);
+  return cacheControl
+    .replace(/(?<=max-age=)\d+/, `${freshSeconds}`)
+    .replace(/(?<=stale-[a-z-]+=)\d+/g, (seconds) => `${Math.min(Number(seconds), lastAgeSeconds - freshSeconds)}`);
+}
+
 function window(name: string, ms: number | undefined): string {
   return ms === undefined ? "" : `, ${name}=${Math.floor(ms / 1_000)}`;
 }

@@ -6,6 +6,7 @@ import { ROOT } from "../../settings/principal.ts";
 import { isFromBinding } from "../auth/binding-callers.ts";
 import { isSignedUrl } from "../auth/signed-urls.ts";
 import { verifiersOf } from "../auth/verifiers.ts";
+import { endingAtAge } from "../http/age.ts";
 import type { EdgeEnv } from "../router/context.ts";
 import { bearerChallenge, orThrow, problemReply } from "../router/replies.ts";
 import type { Identify } from "./access.ts";
@@ -38,7 +39,7 @@ const authenticate = createMiddleware<EdgeEnv>(async (c, next) => {
 const signedUrl = createMiddleware<EdgeEnv>(async (c, next) => {
   const { verifySignedUrl } = verifiersOf(c.env);
   if (verifySignedUrl === undefined || c.req.raw.headers.has("Authorization") || !isSignedUrl(c.req.url)) return next();
-  const { principal, request } = orThrow(await verifySignedUrl(c.req.raw));
+  const { principal, request, remainingMs } = orThrow(await verifySignedUrl(c.req.raw));
   c.set("caller", { principal });
   c.req.raw = request;
   await next();
@@ -47,9 +48,10 @@ const signedUrl = createMiddleware<EdgeEnv>(async (c, next) => {
   const { headers } = c.res;
   headers.set("Content-Security-Policy", "sandbox; default-src 'none'");
   headers.set("Referrer-Policy", "no-referrer");
-  // Marks the response as private. A shared cache would otherwise serve it after the URL has expired.
+  // Keeps the response out of shared caches, and ends the browser's copy when the URL expires.
   const cacheControl = headers.get("Cache-Control");
   if (cacheControl !== null && !/\b(?:private|no-store)\b/.test(cacheControl)) {
-    headers.set("Cache-Control", `private, ${cacheControl}`);
+    const lastAgeSeconds = Number(headers.get("Age")) + Math.floor(remainingMs / 1_000);
+    headers.set("Cache-Control", `private, ${endingAtAge(cacheControl, lastAgeSeconds)}`);
   }
 });

@@ -236,6 +236,41 @@ describe("a signed URL", () => {
     expect(headers.get("Cache-Control")).toMatch(/^private, .*no-transform/);
   });
 
+  /** Opens a URL of one minute for a value that is 100 seconds old. Its times count from its write. */
+  async function download(freshSeconds: number | undefined, staleSeconds: number, init?: RequestInit) {
+    const { open, port } = edge();
+    const staleMs = freshSeconds === undefined ? undefined : freshSeconds * 1_000;
+    const windowMs = staleSeconds * 1_000;
+    const extras = staleSeconds > 0 ? { staleMs, staleWhileRevalidateMs: windowMs, staleIfErrorMs: windowMs } : {};
+    const entry = { ...HTML, value: new Uint8Array([60]), expiresMs: staleMs && staleMs + windowMs, extras };
+    port.onRead = () => readOk(from(0), { entry, clockMs: 100_000 });
+    const { status, headers } = await open(await sign(), init);
+    return [status, headers.get("Age"), headers.get("Cache-Control")];
+  }
+
+  test.for([
+    [86_400, 0, "max-age=160"],
+    [130, 0, "max-age=130"],
+    [86_400, 600, "max-age=160, stale-while-revalidate=0, stale-if-error=0"],
+    [130, 600, "max-age=130, stale-while-revalidate=30, stale-if-error=30"],
+    [130, 10, "max-age=130, stale-while-revalidate=10, stale-if-error=10"],
+    [40, 600, "max-age=40, stale-while-revalidate=120, stale-if-error=120"],
+    [undefined, 0, "no-cache"],
+  ] as const)(
+    "ends the browser's copy of a value that is fresh for %s s and stale for %s s",
+    async ([fresh, stale, sent]) => {
+      expect(await download(fresh, stale)).toEqual([200, "100", `private, ${sent}, no-transform`]);
+    },
+  );
+
+  test.for<[number, RequestInit]>([
+    [200, { method: "HEAD" }],
+    [304, { headers: { "If-None-Match": '"1"' } }],
+    [206, { headers: { Range: "bytes=0-0" } }],
+  ])("ends the browser's copy in a %i for %j", async ([status, init]) => {
+    expect(await download(86_400, 0, init)).toEqual([status, "100", "private, max-age=160, no-transform"]);
+  });
+
   test("of the previous signing key is valid until that key is removed", async () => {
     const url = await sign({ signingKey: OTHER_SIGNING_KEY });
     expect((await edge({ HALO_SIGNING_KEY_PREVIOUS: OTHER_SIGNING_KEY }).open(url)).status).toBe(200);
