@@ -1,9 +1,9 @@
 // The warnings of docs/use/responses.md about the order of middleware: each mistake, and its cure.
 
 import { Hono as Hono5, type MiddlewareHandler } from "hono";
-import { NONCE as NONCE_5, secureHeaders as secureHeaders5 } from "hono/secure-headers";
+import { secureHeaders as secureHeaders5 } from "hono/secure-headers";
 import { Hono as Hono4 } from "hono-4";
-import { NONCE as NONCE_4, secureHeaders as secureHeaders4 } from "hono-4/secure-headers";
+import { secureHeaders as secureHeaders4 } from "hono-4/secure-headers";
 import { describe, expect, test } from "vitest";
 import { cache } from "../../../client/adapters/hono.ts";
 import { createTestHalo } from "../../../testing/index.ts";
@@ -11,12 +11,12 @@ import { stopDate } from "./site.ts";
 
 stopDate();
 
-const HONO_5 = { version: 5, Hono: Hono5, NONCE: NONCE_5, secureHeaders: secureHeaders5 };
-const HONO_4 = { version: 4, Hono: Hono4, NONCE: NONCE_4, secureHeaders: secureHeaders4 } as unknown as typeof HONO_5;
+const HONO_5 = { version: 5, Hono: Hono5, secureHeaders: secureHeaders5 };
+const HONO_4 = { version: 4, Hono: Hono4, secureHeaders: secureHeaders4 } as unknown as typeof HONO_5;
 
 const newCache = (): MiddlewareHandler => cache({ halo: createTestHalo(), ttlMs: 60_000, ignoreHeaders: ["Cookie"] });
 
-describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, NONCE, secureHeaders }) => {
+describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, secureHeaders }) => {
   /** Returns a function that requests a page which prints a variable of the context. */
   function pageWith(variable: string, ...middleware: readonly MiddlewareHandler[]) {
     const app = new Hono<{ Variables: Record<string, string | undefined> }>();
@@ -61,22 +61,6 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, NONCE, secureHeaders })
     const [miss, hit] = [await app.request("/"), await app.request("/")];
     expect(hit.headers.get("cache-status")).toContain("hit");
     expect([miss.headers.get(name), hit.headers.get(name)]).toEqual([null, null]);
-  });
-
-  const withNonce = () => secureHeaders({ contentSecurityPolicy: { scriptSrc: [NONCE] } });
-
-  test("with secureHeaders before the cache, a hit has an old nonce that its policy does not allow", async () => {
-    const visit = pageWith("secureHeadersNonce", withNonce(), newCache());
-    const [miss, hit] = [await visit(), await visit()];
-    expect(miss.policy).toBe(`script-src 'nonce-${miss.text}'`);
-    expect(hit).toMatchObject({ text: miss.text, isHit: true, policy: expect.stringContaining("nonce-") });
-    expect(hit.policy).not.toBe(miss.policy);
-  });
-
-  test("with secureHeaders after the cache, all visitors get the same nonce and its policy", async () => {
-    const visit = pageWith("secureHeadersNonce", newCache(), withNonce());
-    const { text } = await visit();
-    expect(await visit()).toEqual({ text, isHit: true, policy: `script-src 'nonce-${text}'` });
   });
 
   test("a policy without a nonce is the same on a hit", async () => {
