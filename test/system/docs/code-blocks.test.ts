@@ -134,6 +134,8 @@ describe("TypeScript", () => {
     const examples = BLOCKS.filter(({ file, language }) => language === "ts" && pages.includes(file));
     const onlyInHono4 = blocksOfPage("hono-4.md", "```ts\napp.fire();\n```\n");
     expect(examples.map(({ file }) => file)).toEqual(expect.arrayContaining(pages));
-    expect(compile([...examples, ...onlyInHono4], { hono: "node_modules/hono-4/dist/types/index.d.ts" })).toEqual([]);
+    const types = "node_modules/hono-4/dist/types";
+    const aliases = { hono: `${types}/index.d.ts`, "hono/language": `${types}/middleware/language/index.d.ts` };
+    expect(compile([...examples, ...onlyInHono4], aliases)).toEqual([]);
   });
 });

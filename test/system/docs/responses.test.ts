@@ -1,6 +1,7 @@
-// Checks what the guide to HTTP caching says about bounds, stale windows and tenants.
+// Checks what the guide to HTTP caching says about bounds, stale windows, languages and tenants.
 
 import { Hono } from "hono";
+import * as language from "hono/language";
 import { describe, expect, test, vi } from "vitest";
 import * as middleware from "../../../client/adapters/hono.ts";
 import { Halo } from "../../../client/index.ts";
@@ -14,9 +15,10 @@ const GUIDE = "docs/use/responses.md";
 stopDate();
 
 /** Runs the guide's block that contains `text`. */
-async function run(text: string, names: Names): Promise<void> {
+async function run(text: string, names: Names): Promise<unknown> {
   const block = blocksOfPage(GUIDE, read(GUIDE)).find(({ code }) => code.includes(text));
-  await runBlock(block?.code ?? "", { "halo-cache/hono": middleware }, names);
+  const modules = { "halo-cache/hono": middleware, hono: { Hono }, "hono/language": language };
+  return await runBlock(block?.code ?? "", modules, names);
 }
 
 test("the middleware reads with the bound of its client", async () => {
@@ -47,6 +49,65 @@ describe.for([
     site.skip(70);
     site.origin = () => new Response("new", { status });
     expect((await site.visit(options)).body).toBe(isServed ? "1" : "new");
+  });
+});
+
+describe("a page in two languages", () => {
+  const [ENGLISH, GERMAN] = ["<h1>Help</h1>", "<h1>Hilfe</h1>"];
+  const VISITORS: readonly (readonly [headers: Record<string, string>, page: string])[] = [
+    [{ "Accept-Language": "en-US,en;q=0.9", Cookie: "language=de" }, GERMAN],
+    [{ "Accept-Language": "en-US,en;q=0.9", Cookie: "theme=dark" }, ENGLISH],
+    [{ "Accept-Language": "en-US,en;q=0.9" }, ENGLISH],
+    [{ "Accept-Language": "de-DE,de;q=0.9", Cookie: "language=en; theme=dark" }, ENGLISH],
+    [{ "Accept-Language": "de-DE,de;q=0.9" }, GERMAN],
+    [{ "Accept-Language": "fr-CH,fr;q=0.9,de;q=0.8" }, GERMAN],
+    [{ "Accept-Language": "ja", Cookie: "language=xx" }, ENGLISH],
+    [{}, ENGLISH],
+  ];
+
+  /** Runs the guide's application, and counts the runs of its handler. */
+  async function helpSite() {
+    const halo = createTestHalo();
+    const { routes } = (await run("// src/help.ts", { halo })) as Hono;
+    const site = { halo, loads: 0, app: new Hono() };
+    for (const { method, path, handler } of routes)
+      site.app.on(method, path, (c, next) => {
+        if (method === "GET") site.loads++;
+        return handler(c, next);
+      });
+    return site;
+  }
+
+  test.for(VISITORS.map((_, at) => at))(
+    "is loaded once for each language, if visitor %i comes first",
+    async (first) => {
+      const site = await helpSite();
+      for (const [headers, page] of [...VISITORS.slice(first), ...VISITORS]) {
+        const response = await site.app.request("/help/tea", { headers });
+        expect(await response.text(), JSON.stringify(headers)).toBe(page);
+        expect(response.headers.get("Vary")).toMatch(/Accept-Language, Cookie/);
+      }
+      expect(site.loads).toBe(2);
+    },
+  );
+
+  test("follows the query without changing the page of other visitors", async () => {
+    const { app } = await helpSite();
+    const pages: string[] = [];
+    for (const query of ["?lang=de", "", "?lang=de", ""])
+      pages.push(await (await app.request(`/help/tea${query}`)).text());
+    expect(pages).toEqual([GERMAN, ENGLISH, GERMAN, ENGLISH]);
+  });
+
+  test("is purged in both languages by its key", async () => {
+    const site = await helpSite();
+    const visitAll = async () => {
+      for (const [headers] of VISITORS) await (await site.app.request("/help/tea", { headers })).text();
+    };
+    await visitAll();
+    await site.halo.purge({ keys: ["halo:response:http://localhost/help/tea"] });
+    await visitAll();
+    expect(site.loads).toBe(4);
   });
 });
 

@@ -15,6 +15,7 @@ declare const embedded: typeof import("halo-cache/worker").embedded;
 declare namespace Cloudflare {
   interface Env {
     HALO: import("halo-cache").HaloBinding;
+    CF_VERSION_METADATA: WorkerVersionMetadata;
     DB: D1Database;
     KV: KVNamespace;
     SESSION_SECRET: string;
@@ -49,6 +50,7 @@ declare function handleEvent(event: { id: string }): Promise<void>;
 
 // What Nitro gives a server's files without an import. `npm run test:frameworks` builds the block that uses them.
 declare function defineNitroPlugin(plugin: () => void): unknown;
+declare function useRuntimeConfig(): { app: { buildId: string } };
 declare function useStorage(): import("unstorage").Storage;
 interface ImportMeta {
   readonly prerender?: boolean;
