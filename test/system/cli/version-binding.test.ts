@@ -1,11 +1,14 @@
 // `init` gives an application and its Previews the binding version_metadata, and `doctor` warns if one with Hono lacks it.
 
+import { globSync } from "node:fs";
+import path from "node:path";
 import { describe, expect, test } from "vitest";
 // Wrangler loads esbuild, which keeps the working directory of that moment for all later test files.
 import "wrangler";
 import type { Check } from "../../../cli/doctor/check.ts";
 import { fieldAt } from "../../../cli/project/change.ts";
 import { readWithWrangler } from "../../../cli/project/wrangler.ts";
+import { projectRoot } from "../../../tools/local/project.ts";
 import { halo } from "../../support/cli.ts";
 import { createProject, type Project } from "./init-project.ts";
 
@@ -114,4 +117,10 @@ test.for([
     `set ${line}, deploy, and purge your pages once`,
   ]);
   expect(await adviceFor(await createProject(config))).toEqual([]);
+});
+
+test("the template and each recipe have the binding", async () => {
+  const files = globSync("examples/*/wrangler.{jsonc,toml}", { cwd: projectRoot });
+  expect(files).toContain(path.join("examples", "page-cache", "wrangler.jsonc"));
+  for (const file of files) expect((await namesIn(path.join(projectRoot, file)))[0], file).toBe(USUAL);
 });
