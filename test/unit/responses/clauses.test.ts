@@ -44,9 +44,12 @@ describe("RFC 9111", () => {
     expect(merged(old, newer)).toEqual(head({ "content-encoding": "gzip", a: "new", b: "kept" }));
   });
 
-  test.for([{ "content-type": "text/css" }, {}])("3.2: a 304 with a default type leaves %j as it is", (lines) => {
-    expect(merged(head(lines), head({ "content-type": "text/html" }, 304))).toEqual(head(lines));
-  });
+  test.for<Record<string, string>>([{ "content-type": "text/css" }, {}])(
+    "3.2: a 304 with a default type leaves %j as it is",
+    (lines) => {
+      expect(merged(head(lines), head({ "content-type": "text/html" }, 304))).toEqual(head(lines));
+    },
+  );
 
   test.for([
     ["public", true],
