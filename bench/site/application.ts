@@ -30,6 +30,12 @@ export interface Reads {
   readonly boundMs?: number;
 }
 
+/** How the site reads its keys, and what its page is. */
+export interface Code extends Reads {
+  /** Whether the page is HTML that names the Worker's version. Default: false, so it is text that all versions share. */
+  readonly servesHtml?: boolean;
+}
+
 /** The code that serves the traffic of a run. */
 export interface Site {
   /** Counts the requests that have got a wrong value. */
@@ -47,14 +53,23 @@ export class Application implements Site {
   onExtraLoad = () => {};
   wrongReplies = 0;
   readonly #time: VirtualTime;
-  readonly #reads: Reads;
+  readonly #code: Code;
+  /** The version that new isolates run. */
+  #version = 1;
   /** The values that are not stored, and whose load has not begun. */
-  readonly #missing = new Set([PAGE_URL, ...SHOWN_KEYS]);
+  readonly #missing = new Set(SHOWN_KEYS);
   readonly #moduleOf = perIsolate((edge) => this.#evaluate(edge));
 
-  constructor(time: VirtualTime, reads: Reads) {
+  constructor(time: VirtualTime, code: Code) {
     this.#time = time;
-    this.#reads = reads;
+    this.#code = code;
+    this.#missing.add(this.#pageOf(this.#version));
+  }
+
+  /** Gives a new version to the isolates that start from now on. The others keep theirs. */
+  release(): void {
+    this.#version++;
+    if (this.#code.servesHtml) this.#missing.add(this.#pageOf(this.#version));
   }
 
   /** Stores the five keys, the page and its values. */
@@ -65,43 +80,51 @@ export class Application implements Site {
 
   serve(edge: EdgeIsolate): Promise<void> {
     return edge.invoke(async (invocation) => {
-      const { halo, pages } = this.#moduleOf(edge);
+      const { halo, pages, env, page } = this.#moduleOf(edge);
       if (Math.random() < SESSION_SHARE) await useSession(halo);
       const values = await this.#readKeys(halo, invocation);
       const context = { waitUntil: invocation.waitUntil, passThroughOnException() {}, props: {} };
-      const text = await (await pages.request(PAGE_URL, {}, {}, context)).text();
-      if (text !== PAGE_TEXT || values.some((value) => value !== VALUE)) this.wrongReplies++;
+      const text = await (await pages.request(PAGE_URL, {}, env, context)).text();
+      if (text !== page + PAGE_TEXT || values.some((value) => value !== VALUE)) this.wrongReplies++;
     });
   }
 
   /** Makes a hard purge. After a purge of everything, only a site that uses `getOrSet` reloads its five keys. */
   async purge(edge: EdgeIsolate, what: "everything" | "page"): Promise<void> {
-    for (const name of [PAGE_URL, ...SHOWN_KEYS, ...(what === "everything" ? SITE_KEYS : [])]) this.#missing.add(name);
+    const purged = [this.#pageOf(this.#version), ...SHOWN_KEYS, ...(what === "everything" ? SITE_KEYS : [])];
+    for (const name of purged) this.#missing.add(name);
     const scope = what === "everything" ? ({ all: true } as const) : { tags: [PAGE_TAG] };
     const purge = () => edge.invoke(() => this.#moduleOf(edge).halo.purge(scope, { idempotencyKey: "once" }));
     // An overloaded shard may not confirm the purge, and the application then repeats it.
     await purge().catch(purge).catch(purge);
   }
 
+  /** Returns the name of the version's page. The page begins with it, so another version's page is a wrong reply. */
+  #pageOf(version: number): string {
+    return this.#code.servesHtml ? `<script src="/app-${version}.js"></script>` : "";
+  }
+
   #evaluate({ worker }: EdgeIsolate) {
     const { Halo, Hono, honoCache } = worker.application;
-    const { boundMs = BOUND_MS } = this.#reads;
-    const level = this.#reads.level === "bounded" ? { consistency: { boundedMs: boundMs } } : {};
+    const { boundMs = BOUND_MS, servesHtml } = this.#code;
+    const page = this.#pageOf(this.#version);
+    const env = { CF_VERSION_METADATA: { id: `${this.#version}`, tag: "", timestamp: "2027-01-01T00:00:00Z" } };
+    const level = this.#code.level === "bounded" ? { consistency: { boundedMs: boundMs } } : {};
     const halo = new Halo({ ...level, binding: worker.embedded, onError() {} });
     const pages = new Hono().use(honoCache({ halo, ttlMs: LIFETIME_MS, tags: [PAGE_TAG] }));
     pages.get("*", async ({ executionCtx }) => {
       const options = { ttlMs: LIFETIME_MS, tags: [PAGE_TAG], waitUntil: executionCtx.waitUntil };
       const show = (key: string) => halo.getOrSet(key, () => this.#load(key, this.shownSourceMs), options);
-      const [, ...shown] = await Promise.all([this.#load(PAGE_URL, LOADER_MS), ...SHOWN_KEYS.map(show)]);
-      return new Response(shown.join());
+      const [, ...shown] = await Promise.all([this.#load(page, LOADER_MS), ...SHOWN_KEYS.map(show)]);
+      return new Response(page + shown.join(), servesHtml ? { headers: { "Content-Type": "text/html" } } : {});
     });
     // Rethrows errors. By default, Hono would answer with status 500, which would count as a wrong reply.
     pages.onError((error) => Promise.reject(error));
-    return { halo, pages };
+    return { halo, pages, env, page };
   }
 
   #readKeys(halo: Halo, { waitUntil }: Invocation): Promise<readonly unknown[]> {
-    const { through } = this.#reads;
+    const { through } = this.#code;
     if (through === "getMany") return halo.getMany(SITE_KEYS);
     if (through === "get") return Promise.all(SITE_KEYS.map((key) => halo.get(key)));
     const options = { ttlMs: LIFETIME_MS, waitUntil };

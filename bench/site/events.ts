@@ -27,12 +27,13 @@ export async function replaceIsolates({ deployment }: Stage): Promise<void> {
 
 export async function deploy(stage: Stage, deferralMs = DEFERRAL_MS): Promise<void> {
   const { objects, time } = stage.deployment;
+  stage.application.release();
   await replaceIsolates(stage);
   await time.pass(deferralMs);
   for (const object of objects.values()) time.after(Math.random() * ROLLOUT_MS, () => object.crash());
 }
 
-/** As docs/use/production.md advises, the page is purged when the deployment is complete. */
+/** Deploys, and purges the page and its values when the deployment is complete. */
 export async function deployAndPurge(stage: Stage): Promise<void> {
   const { deployment, application } = stage;
   await deploy(stage, 0);

@@ -54,8 +54,10 @@ const BOUNDED = { through: "get", level: "bounded", seconds: 45, goals: RECOVERS
  * event, and not those of the rise.
  */
 const BUSY = { ...BOUNDED, shards: "4-64", riseSeconds: 20, warmUpSeconds: 36 } as const;
+/** The site before a deployment. Each version loads its own page. */
+const VERSIONED = { ...BUSY, servesHtml: true } as const;
 const DEPLOYED = {
-  ...BUSY,
+  ...VERSIONED,
   cause: deploy,
   goals: [NONE_FAIL, worst("loads", "loads", 3)],
 } as const;
@@ -109,19 +111,19 @@ export const PARTS = {
   deploy_get_or_set: { ...DEPLOYED, title: "deployment, `getOrSet`", through: "getOrSet" },
   deploy_all_relays: { ...DEPLOYED, title: "deployment, `get`, at a scale of 8", scale: 8, relays: RELAYS },
   deploy_immediate: {
-    ...BUSY,
+    ...VERSIONED,
     title: "deployment that restarts the objects at once",
     cause: (stage: Stage) => deploy(stage, 0),
   },
-  deploy_purge: { ...BUSY, title: "the same, and then a hard purge of the page", cause: deployAndPurge },
+  deploy_purge: { ...VERSIONED, title: "the same, and then a hard purge of the page", cause: deployAndPurge },
   deploy_empty: {
-    ...BUSY,
+    ...VERSIONED,
     title: "deployment with an empty Cache API",
     cause: deployWithEmptyCacheApi,
     goals: RECOVERS_SOON,
   },
   deploy_jurisdiction: {
-    ...BUSY,
+    ...VERSIONED,
     title: "the traffic rises in 8 s, and a deployment follows, in a jurisdiction",
     jurisdiction: "eu",
     riseSeconds: 8,
