@@ -45,7 +45,7 @@ export function haloCache(keys: number, capacity: number): Cache {
     const isHit = store.read(slot, key, stampMs) !== undefined;
     policy.noteRead(key, isHit, store.usage.keys);
     if (isHit) return true;
-    store.apply({ stampMs, mutations: [{ kind: "put", slot, key, value: VALUE, contentType: "" }] });
+    store.apply({ stampMs, mutations: [{ kind: "put", slot, key, value: VALUE, contentType: "", isEvictable: true }] });
     if (store.usage.bytes > bytesMax * EVICTION_START_SHARE) {
       policy.fit(store.usage.keys);
       while (store.usage.bytes > bytesMax * EVICTION_STOP_SHARE) evict();

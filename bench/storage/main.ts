@@ -138,7 +138,10 @@ async function singleWrites(writes = 3_000): Promise<Findings> {
 
 /** Measures the cost of eviction, as the additional rows that the same writes cause under a small storage budget. */
 async function eviction(keys = 60_000): Promise<Findings> {
-  const [roomy, tight] = [new SingleReplica(), new SingleReplica(4 * 1024 * 1024)];
+  const [roomy, tight] = [
+    new SingleReplica({ isCache: true }),
+    new SingleReplica({ storageBytesMax: 4 * 1024 * 1024, isCache: true }),
+  ];
   for (const single of [roomy, tight]) await single.load(0, keys, 90);
   const evicted = keys - tight.replica.status().keys;
   const added = shardRows(tight, keys / BATCH) - shardRows(roomy, keys / BATCH);

@@ -35,11 +35,14 @@ export class SingleReplica {
   replica: ShardReplica;
   readonly #disk = new SqliteDisk();
   readonly #storageBytesMax: number;
+  readonly #isEvictable: true | undefined;
   readonly #header = { v: PROTOCOL_VERSION, to: "", epoch: 0 };
   /** During a scan, this callback replaces the timer between two of the scan's turns. */
   #onPause: ((resume: () => void) => void) | undefined;
 
-  constructor(storageBytesMax = DEFAULT_STORAGE_OPTIONS.storageBytesMax) {
+  /** `isCache`: its values are written as evictable. */
+  constructor({ storageBytesMax = DEFAULT_STORAGE_OPTIONS.storageBytesMax, isCache = false } = {}) {
+    this.#isEvictable = isCache || undefined;
     this.#storageBytesMax = storageBytesMax;
     this.replica = this.start();
   }
@@ -76,7 +79,14 @@ export class SingleReplica {
   async put(numbers: readonly number[], ttlMs?: number): Promise<void> {
     const operations = numbers.map((number) => {
       const value = new Uint8Array(VALUE_BYTES);
-      return { kind: "put", ...keyOf(number), value, contentType: "text/plain", ttlMs } as const;
+      return {
+        kind: "put",
+        ...keyOf(number),
+        value,
+        contentType: "text/plain",
+        ttlMs,
+        isEvictable: this.#isEvictable,
+      } as const;
     });
     const request = { ...this.#header, level: "strong", operations, deadlineMs: 2_000 } as const;
     const reply = await this.clock.until(this.#timed(() => this.replica.batch(request)));
