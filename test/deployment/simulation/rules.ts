@@ -57,7 +57,7 @@ export const RULES = [
   "a kept value stays",
   "a kept value stays while its namespace evicts",
   "only kept data refuses a write",
-  "a full shard fails no getOrSet",
+  "getOrSet succeeds, with or without space",
   "removed data leaves every row",
   "a live marker is read",
 ] as const;
