@@ -90,6 +90,26 @@ async function followHono(reader: Reader): Promise<void> {
   await untilStarted(server);
   const output = await reader.run(blockWith("responses", "curl -s localhost:8787 -w").code, server);
   assert.match(output, /^(rendered at \d+) .*\n\1 Halo; hit/);
+  await expectEditsToShow(reader, server);
+}
+
+/** Each reload of `wrangler dev` is a new version, so edited HTML shows at once, although the old page is still fresh. */
+async function expectEditsToShow(reader: Reader, { url }: Served): Promise<void> {
+  const { code } = blockWith("responses", "// src/index.ts");
+  for (const edit of ["first", "second"]) {
+    const routes = `app.get("/edit", (c) => c.text("${edit}"));
+      app.get("/page", cache({ halo, ttlMs: 3_600_000 }), (c) => c.html("${edit}"));`;
+    reader.write(WORKER.main, `${code}\n${routes}`);
+    const isLoaded = async () => (await (await fetch(`${url}/edit`)).text()) === edit;
+    // A request fails if the reload interrupts it.
+    await until("Wrangler has loaded the edit", () => isLoaded().catch(() => false), TIMEOUT);
+    const visit = async () => {
+      const response = await fetch(`${url}/page`);
+      return { body: await response.text(), status: response.headers.get("Cache-Status") ?? "" };
+    };
+    assert.equal((await visit()).body, edit);
+    await until("the edited page is cached", async () => (await visit()).status.includes("hit"), TIMEOUT);
+  }
 }
 
 async function followHonoBeside(reader: Reader): Promise<void> {

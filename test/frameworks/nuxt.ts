@@ -46,6 +46,12 @@ export async function tryNuxt(reader: Reader): Promise<void> {
   // Race: the new process has not found Halo yet, so a miss would replace the result. Another URL has its own entry.
   await untilCached(second, "/api/time?other");
   assert.equal(await read(second, "/api/time"), cached);
+
+  await second.stop();
+  await reader.run("npx nuxt build");
+  const rebuilt = await reader.serve("npx wrangler dev");
+  await untilCached(rebuilt, "/api/time?other");
+  assert.notEqual(await read(rebuilt, "/api/time"), cached, "expected another build to have its own results");
 }
 
 async function read({ url }: Served, route: string): Promise<string> {
