@@ -140,6 +140,7 @@ describe("a signed URL", () => {
     ["Halo-Metadata", "{}"],
     ["Halo-Source-Version", "9007199254740991"],
     ["Halo-If-Value", ":dg==:"],
+    ["Halo-Fill-Token", "1"],
     ["Halo-Evictable", "true"],
   ])("for PUT refuses the header %s", async ([name = "", value = ""]) => {
     const { open, port } = edge();
