@@ -95,15 +95,14 @@ describe("a woken shard", () => {
     }),
   );
 
-  test.for(sweep([0, 20_000]))("keeps the parts of a value that was purged %i ms ago, even without space", (pauseMs) =>
+  test.for(sweep([0, 20_000]))("takes the space of a value that was purged %i ms ago for a write", (pauseMs) =>
     withCluster(withQuota("", 1_500_000), async ({ halo, time }) => {
       await halo.set("old", FEED, bytes);
       await time.pass(HOUR_MS);
       await halo.purge({ all: true });
       await time.pass(pauseMs);
-      await expect(halo.set("new", FEED, bytes)).rejects.toThrow(HaloFullError);
-      await time.pass(30_000);
       await halo.set("new", FEED, bytes);
+      await expect(halo.set("more", FEED, bytes)).rejects.toThrow(HaloFullError);
     }),
   );
 

@@ -111,11 +111,29 @@ describe("dead data neither adds a shard nor fails a write", () => {
       expect(await shardsOf(cluster)).toBe(1);
     }));
 
+  test.each(["1", "1-64"])("loads of half the budget with a purge between them, in %s shards", (HALO_SHARDS) =>
+    withSmallCluster({ HALO_SHARDS }, async (cluster) => {
+      for (const round of range(8)) {
+        for (const at of range(11)) await cluster.halo.set(`${round}:${at}`, BLOCK);
+        await cluster.halo.purge({ prefixes: [`${round}:`] });
+      }
+      expect(await shardsOf(cluster)).toBe(1);
+    }),
+  );
+
+  test("a purge right after a refusal", () =>
+    withSmallCluster(FIXED, async (cluster) => {
+      const { halo } = cluster;
+      expect(await errorsOf(cluster, 21, (at) => halo.set(`old:${at}`, BLOCK), 0)).not.toEqual([]);
+      await halo.purge({ prefixes: ["old:"] });
+      await halo.set("new", BLOCK);
+    }));
+
   test("the parts of replaced values", () =>
     withSmallCluster({ HALO_STORAGE_BYTES_MAX: `${2 ** 23}` }, async (cluster) => {
       const reports = range(2).map((at) => `report:${at}`);
       const replace = (at: number) => cluster.halo.set(reports[at % 2] ?? "", BLOCK.repeat(11));
-      expect(await errorsOf(cluster, 12, replace, 16_000)).toEqual([]);
+      expect(await errorsOf(cluster, 20, replace, 1_000)).toEqual([]);
       expect(await shardsOf(cluster)).toBe(1);
     }));
 });

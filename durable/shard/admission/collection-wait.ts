@@ -1,13 +1,12 @@
 // Lets a leader collect garbage before it says that a limit is reached, or asks for a split. The counters include dead
 // rows, and only a pass of garbage collection finds them. Platform-free.
 //
-// Writes wait for such a pass. Its result then stands for a while, so that a shard which is really full answers
-// promptly, and spends little time on passes.
+// Writes wait for such a pass. Its result then stands for a short pause, and for as long as no row can have died.
 
 import { PART_BYTES_MAX } from "../../../common/keys/limits.ts";
 import type { Store } from "../../store/store.ts";
 import type { Ports } from "../host/replica-options.ts";
-import { NamespaceBytes } from "./namespace-bytes.ts";
+import { ByteSums } from "./byte-sums.ts";
 
 /**
  * How long writes wait for the collection at most. A client pauses at least this long after the retryable refusal, so
@@ -16,13 +15,10 @@ import { NamespaceBytes } from "./namespace-bytes.ts";
  */
 export const COLLECTION_WAIT_MS = 1_000;
 
-/**
- * The next wait begins this many times the length of the last one after that one, at the earliest. So a wait that was
- * long enough to send clients away is followed by their retries, and not by another wait.
- */
-const PAUSE_FACTOR = 20;
-/** The shortest pause, in which the writes that have waited in their requests get their answers (eviction-wait.ts). */
-const PAUSE_MS_MIN = 200;
+/** The pause between two waits, in which the writes that have waited in their requests get their answers. */
+const PAUSE_MS = 100;
+/** The pause after a wait that has sent clients away. Their retries must get the final answer, and not another wait. */
+const RETRY_PAUSE_MS = 3 * COLLECTION_WAIT_MS;
 
 /** What a whole pass of garbage collection has found. */
 export interface Collected {
@@ -41,10 +37,14 @@ export class CollectionWait {
   #last: Collected | undefined;
   /** When the next wait may begin. */
   #pausedUntilMs = Number.NEGATIVE_INFINITY;
+  /** Whether the last wait has made a client retry. */
+  #hasSentAway = false;
   /** When the wait began whose pass has not ended yet. Undefined: there is none. */
   sinceMs: number | undefined;
   /** The kept bytes in parts that no value names any more. The garbage collector counts them during their grace time. */
-  readonly orphans = new NamespaceBytes();
+  readonly orphans = new ByteSums();
+  /** The space that a refused write needs of `orphans`, in its namespace or in the whole shard. */
+  wantedOrphans: { readonly namespace: string | undefined; readonly bytes: number } | undefined;
 
   constructor(deps: CollectionWaitDeps) {
     this.#deps = deps;
@@ -54,6 +54,16 @@ export class CollectionWait {
     this.#last = undefined;
     this.#pausedUntilMs = Number.NEGATIVE_INFINITY;
     this.sinceMs = undefined;
+  }
+
+  /** Called when a refusal for lack of space goes to the client. */
+  noteSentAway(): void {
+    this.#hasSentAway ||= this.isPending;
+  }
+
+  /** Called for each purge, which may be the caller's answer to a refusal. Ends the pause, unless retries need it. */
+  notePurge(): void {
+    if (!this.#hasSentAway) this.#pausedUntilMs = Number.NEGATIVE_INFINITY;
   }
 
   /** Whether a wait has asked for a pass that has not ended. The pass goes on even if the writes have given up. */
@@ -71,7 +81,10 @@ export class CollectionWait {
    */
   maybeWait(mayHaveNewParts: boolean): boolean {
     const nowMs = this.#deps.ports.timers.now();
-    if (nowMs >= this.#pausedUntilMs && this.#mayHoldDead(nowMs, mayHaveNewParts)) this.sinceMs ??= nowMs;
+    if (!this.isPending && nowMs >= this.#pausedUntilMs && this.#mayHoldDead(nowMs, mayHaveNewParts)) {
+      this.sinceMs = nowMs;
+      this.#hasSentAway = false;
+    }
     return this.isWaiting;
   }
 
@@ -79,9 +92,7 @@ export class CollectionWait {
   passEnded(collected: Collected): void {
     this.#last = collected;
     if (this.sinceMs === undefined) return;
-    const nowMs = this.#deps.ports.timers.now();
-    const waitedMs = Math.min(nowMs - this.sinceMs, COLLECTION_WAIT_MS);
-    this.#pausedUntilMs = nowMs + Math.max(PAUSE_MS_MIN, PAUSE_FACTOR * waitedMs);
+    this.#pausedUntilMs = this.#deps.ports.timers.now() + (this.#hasSentAway ? RETRY_PAUSE_MS : PAUSE_MS);
     this.sinceMs = undefined;
   }
 

@@ -5,6 +5,9 @@
 // A follower reports a full database to its leader, which then acts as if its own were full (like etcd's NOSPACE
 // alarm). Eviction reaches a follower through the log. So a follower without space for the log deletes its data, and
 // starts over.
+//
+// A container's volume can fill before the budget does. So a replica begins the same work a little earlier, and refuses
+// only evictable values meanwhile. Otherwise a flood of fills would make kept writes fail.
 
 import { databaseBytesMaxOf } from "../../../common/keys/budget.ts";
 import { DamagedStorageError } from "../../persistence/port/damage.ts";
@@ -12,29 +15,34 @@ import { tryWrite } from "../../persistence/port/storage-limit.ts";
 import { LIMIT_REASONS, limitReason } from "../../wire/limit-refusal.ts";
 import type { PeerMessage } from "../../wire/peer-message.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts } from "../host/replica-options.ts";
+import type { KeptData } from "./kept-data.ts";
 
 /** Share of the data that one round of eviction keeps. */
 const KEPT_SHARE = 4 / 5;
 /** The least data for which a full database evicts. With less, the freed space would not be worth the lost values. */
 const EVICTED_BYTES_MIN = 1024 * 1024;
+/** The share of a container's volume that evictable values may fill. */
+const VOLUME_CACHE_SHARE = 0.9;
 /** How long a follower's report counts. So a follower that has stopped answering does not block writes. */
 const REPORT_MS = 10_000;
 
 interface DatabaseSpaceDeps {
   readonly options: Pick<ShardReplicaOptions, "storage">;
-  readonly ports: Pick<ShardReplicaPorts, "isDiskFull" | "storage" | "timers">;
+  readonly ports: Pick<ShardReplicaPorts, "isDiskFull" | "storage" | "timers" | "volumeShare">;
 }
 
 export class DatabaseSpace {
   readonly #ports: DatabaseSpaceDeps["ports"];
   readonly #bytesMax: number;
+  readonly #kept: Pick<KeptData, "evictableBytes">;
   /** Index of the checkpoint with which the database was last found below its limit. */
   #notFullAtIndex: number | undefined;
   #evictToBytes = Number.POSITIVE_INFINITY;
   readonly #reports = new Map<string, { readonly evictToBytes: number; readonly untilMs: number }>();
 
-  constructor({ options, ports }: DatabaseSpaceDeps) {
+  constructor({ options, ports }: DatabaseSpaceDeps, kept: KeptData) {
     this.#ports = ports;
+    this.#kept = kept;
     this.#bytesMax = options.storage?.databaseBytesMax ?? databaseBytesMaxOf("paid");
   }
 
@@ -45,8 +53,22 @@ export class DatabaseSpace {
       storage.reserve.restore(timers.now(), storage.logBytesAfter(storage.checkpointIndex));
     }
     const isFull = storage.reserve?.isReleased === true || isDiskFull?.() === true || this.#isAtLimit();
-    if (!isFull) this.#evictToBytes = Number.POSITIVE_INFINITY;
+    if (!isFull && !this.#mustShrinkCache) this.#evictToBytes = Number.POSITIVE_INFINITY;
     return isFull;
+  }
+
+  /** Whether the rest of the container's volume is for kept data. */
+  get isFullForCache(): boolean {
+    return (this.#ports.volumeShare?.() ?? 0) >= VOLUME_CACHE_SHARE;
+  }
+
+  /** Whether checkpoints and merges must free what they can, and eviction the rest. */
+  needsCleanUp(): boolean {
+    return this.isFullHere() || this.#mustShrinkCache;
+  }
+
+  get #mustShrinkCache(): boolean {
+    return this.isFullForCache && this.#kept.evictableBytes >= EVICTED_BYTES_MIN;
   }
 
   /** Whether the database of this replica or of a follower is full. */

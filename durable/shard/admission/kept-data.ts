@@ -14,6 +14,7 @@ import type { Entry } from "../../store/model/entry.ts";
 import { accountedBytes } from "../../store/model/sizes.ts";
 import type { Store } from "../../store/store.ts";
 import type { NamespaceSize } from "../../wire/move-protocol.ts";
+import { ByteSums } from "./byte-sums.ts";
 
 type Row = Pick<Entry, "key" | "extras">;
 type Counts = Omit<NamespaceSize, "namespace">;
@@ -34,6 +35,8 @@ function evictablePart(namespaces: Namespaces, namespace: string, limit: Limit, 
 export class KeptData {
   readonly #store: Store;
   readonly #namespaces: Namespaces;
+  /** By key: the size of end users' evictable rows that are in flight. A later write can make such a row kept. */
+  readonly evictableInFlight = new ByteSums();
 
   constructor(store: Store, namespaces: Namespaces) {
     this.#store = store;
@@ -68,9 +71,13 @@ export class KeptData {
   /** The kept bytes that the write adds. They include those of an evictable row that it turns into a kept one. */
   addedKeptBytes(growth: Growth, limit: Limit): number {
     if (!this.isKeptWrite(growth, limit)) return 0;
-    const present = this.#store.peek(growth.slot, growth.rowKey ?? growth.key);
-    if (present === undefined || this.isKept(present, limit)) return this.addedBytes(growth);
-    return growth.isAppended === true ? accountedBytes(present) + growth.valueBytes : growth.rowBytes;
+    const { slot, key, rowKey = key, rowBytes, valueBytes, isRewritten } = growth;
+    const present = this.#store.peek(slot, rowKey);
+    const evictableBytes = present === undefined || this.isKept(present, limit) ? 0 : accountedBytes(present);
+    if (isRewritten !== true) return evictableBytes > 0 ? rowBytes : this.addedBytes(growth);
+    const turnedBytes = Math.max(evictableBytes, this.evictableInFlight.of(key));
+    // Counts at least a byte, because the row may also come from a prepared transaction.
+    return turnedBytes > 0 ? turnedBytes + valueBytes : Math.max(1, this.addedBytes(growth));
   }
 
   /** The bytes that a full shard cannot evict. */

@@ -14,8 +14,8 @@ import { isResizing } from "../../../routing/topology/resize.ts";
 import type { ForgetOutcomesMutation } from "../../store/command.ts";
 import type { Store } from "../../store/store.ts";
 import type { Ports, StorageOptions } from "../host/replica-options.ts";
+import { ByteSums } from "./byte-sums.ts";
 import type { KeptData } from "./kept-data.ts";
-import { NamespaceBytes } from "./namespace-bytes.ts";
 import { evictionMarks, quotaOf, quotaShareOf } from "./storage-limits.ts";
 
 /** A namespace above its quota, and the bytes to evict from it. */
@@ -45,7 +45,7 @@ export class Occupancy {
    */
   readonly #refusedBytes = new Map<string, number>();
   /** The kept bytes that writes in flight will add, at most. */
-  readonly reserved = new NamespaceBytes();
+  readonly reserved = new ByteSums();
 
   constructor(deps: OccupancyDeps, storage: StorageOptions, kept: KeptData) {
     const { outcomeBytesMax, storageBytesMax } = storage;

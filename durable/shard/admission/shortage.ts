@@ -100,7 +100,8 @@ export class Shortages {
     const { kept, occupancy } = this.#deps;
     const shareBytes = limitBytes * END_USER_SHARE;
     // Reads no row while even the upper bound fits.
-    const bound = counts.bytes + occupancy.reserved.total + sumOf(growths.map(({ rowBytes }) => rowBytes));
+    const inFlight = occupancy.reserved.total + kept.evictableInFlight.total;
+    const bound = counts.bytes + inFlight + sumOf(growths.map(({ rowBytes }) => rowBytes));
     if (bound <= shareBytes) return 0;
     // Locks and rate limits go on beyond the share while they are too few to use up the application's reserve.
     const countsPinned = counts.pinnedBytes > limitBytes * END_USER_PINNED_SHARE;

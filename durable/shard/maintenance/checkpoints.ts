@@ -199,7 +199,7 @@ export class Checkpoints {
 
   /** Called at the end of a turn. Schedules a checkpoint if one is due. */
   turnEnded(): void {
-    const isFull = this.#deps.admission.space.isFullHere();
+    const isFull = this.#deps.admission.space.needsCleanUp();
     this.#sender.turnEnded(isFull);
     // A full database tries to compact its log again. The last checkpoint may have kept entries for a follower that has
     // caught up since.
@@ -390,7 +390,7 @@ export class Checkpoints {
     this.#isMerging = true;
     ports.timers.after(MERGE_PAUSE_MS, () => {
       driver.backgroundTurn(() => {
-        this.#hasMergedWhileFull = this.#deps.admission.space.isFullHere();
+        this.#hasMergedWhileFull = this.#deps.admission.space.needsCleanUp();
         this.#isMerging = false;
         this.#attempt(() => {
           if (ports.storage.compact(this.#hasMergedWhileFull)) this.#mergeLater();
@@ -414,7 +414,7 @@ export class Checkpoints {
       return;
     }
     const { entriesKept, logBytes, keptBytesMax } = this.#limits;
-    const isFull = this.#deps.admission.space.isFullHere();
+    const isFull = this.#deps.admission.space.needsCleanUp();
     let compactTo = this.#keepingAtMost(isFull ? 0 : logBytes, storage.checkpointIndex - entriesKept);
     const standbyFrom = isFull ? Number.POSITIVE_INFINITY : this.#standby.neededFrom;
     // Keeps the entries that other replicas still need. The receiver of a snapshot needs the entries after it, and a

@@ -95,14 +95,16 @@ export class DemandReporter {
     if (this.#hasGivenSlots && !admission.isGivingSlots) this.#collectMovedRows();
     const { isSplitAwaited } = admission;
     admission.isSplitAwaited = false;
-    const size = isSplitAwaited ? { ...admission.size, share: 1 } : admission.size;
-    const isLarge = size.share > this.#autopilot.thresholds.growStorageShare;
-    // A write waits for a split only after a pass. A shard that cannot be split saves itself the pass, because its report
-    // only goes into the log of decisions.
-    const mustConfirm = isLarge && isExact && !isSplitAwaited && admission.maySplit && !admission.isGivingSlots;
-    const isConfirmed = this.#collector.confirmSize(mustConfirm);
+    const { growStorageShare } = this.#autopilot.thresholds;
+    const counted = admission.size;
+    const isLarge = counted.share > growStorageShare;
+    // A shard that cannot be split saves itself the pass, because its report only goes into the log of decisions.
+    const mustConfirm = isLarge && isExact && admission.maySplit && !admission.isGivingSlots;
+    const isConfirmed = this.#collector.confirmSize(mustConfirm ? growStorageShare * admission.budgetBytes : undefined);
     this.#awaitsPass = this.#collector.isCheckingSize;
-    if (!isLarge || (mustConfirm && !isConfirmed)) return;
+    // Anonymous namespaces and idempotency records can fill a shard whose kept data is not large.
+    if (mustConfirm ? !isConfirmed : !isLarge && !isSplitAwaited) return;
+    const size = isLarge ? counted : { ...counted, share: 1 };
     const { shard } = options;
     if (!isExact) {
       // Asks for no garbage collection while slots are still leaving. Each attempt at a move would cause another pass,

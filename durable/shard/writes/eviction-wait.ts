@@ -46,6 +46,12 @@ export class EvictionWait {
    * of their whole request, which stays in memory meanwhile.
    */
   async wait(mutations: readonly KeyMutation[], bytes: number, deadlineMs: number): Promise<boolean> {
+    const isOver = await this.#wait(mutations, bytes, deadlineMs);
+    if (!isOver) this.#deps.admission.collection.noteSentAway();
+    return isOver;
+  }
+
+  async #wait(mutations: readonly KeyMutation[], bytes: number, deadlineMs: number): Promise<boolean> {
     const { admission, core, driver, ports } = this.#deps;
     const waitersMax = admission.collection.isWaiting ? COLLECTION_WAITERS_MAX : EVICTION_WAITERS_MAX;
     if (this.#waiting >= waitersMax || this.#bytes + bytes > WAITING_BYTES_MAX) return false;

@@ -72,6 +72,7 @@ export class PurgePath {
       invariant(result.status !== "moved", "a purge has no slot that could move");
       outcomes.push(result.outcome);
     }
+    this.#deps.admission.collection.notePurge();
     this.#deps.telemetry.count("purges", scopes.length);
     return { status: "ok", outcomes, from: this.#deps.guard.servedBy() };
   }

@@ -27,7 +27,9 @@ export const append: Command<AppendMutation, "stored"> = {
   problemOf: lifetimeProblem,
   growthsOf({ slot, key, value, contentType: type }) {
     const row = { key, value, contentType: type } as Entry;
-    return [{ slot, key, rowBytes: accountedBytes(row), valueBytes: value.byteLength, isAppended: true }];
+    return [
+      { slot, key, rowBytes: accountedBytes(row), valueBytes: value.byteLength, isAppended: true, isRewritten: true },
+    ];
   },
   wakes: ITS_KEY,
   // The command copies the existing value to append to it.

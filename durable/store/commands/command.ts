@@ -43,6 +43,8 @@ export interface Growth {
   readonly valueBytes: number;
   /** Whether `valueBytes` are added to the existing value. Absent: the new value replaces it. */
   readonly isAppended?: boolean | undefined;
+  /** Whether the new row is made from the existing one, whose attributes stay. Absent: it replaces that row. */
+  readonly isRewritten?: boolean | undefined;
   readonly isEvictable?: boolean | undefined;
 }
 

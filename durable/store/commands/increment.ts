@@ -61,7 +61,9 @@ export const increment: Command<IncrementMutation, "number"> = {
     const isEmpty = min !== undefined && max !== undefined && isAbove(min, max, isFloat);
     return isEmpty ? "min: expected no more than max" : lifetimeProblem(mutation);
   },
-  growthsOf: ({ slot, key }) => [{ slot, key, rowBytes: accountedBytes({ ...NUMBER_ROW, key }), valueBytes: 0 }],
+  growthsOf: ({ slot, key }) => [
+    { slot, key, rowBytes: accountedBytes({ ...NUMBER_ROW, key }), valueBytes: 0, isRewritten: true },
+  ],
   wakes: ITS_KEY,
   reads: ITS_ROW,
   returnsValues: NEVER,

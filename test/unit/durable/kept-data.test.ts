@@ -2,10 +2,9 @@
 
 import { describe, expect, test } from "vitest";
 import { OVERDRAFT_BYTES, STORAGE_BYTES_LIMIT } from "../../../common/keys/budget.ts";
-import { storedKey, systemKey } from "../../../common/keys/keyspace.ts";
+import { partKey, storedKey, systemKey } from "../../../common/keys/keyspace.ts";
 import { COLLECTION_WAIT_MS } from "../../../durable/shard/admission/collection-wait.ts";
 import { budgetCure } from "../../../durable/shard/admission/cure.ts";
-import { ORPHAN_GRACE_FULL_MS } from "../../../durable/shard/maintenance/orphans.ts";
 import type { KeyMutation } from "../../../durable/store/command.ts";
 import { mutationProblem } from "../../../durable/store/mutations.ts";
 import { slotOf } from "../../../routing/slots.ts";
@@ -94,18 +93,29 @@ describe.each(["budget", "quota"] as const)("a full %s", (limit) => {
     expect(shard.write(put("next", { value }))).toMatchObject({ status: "full" });
   });
 
-  test("asks for a retry while the parts of a replaced value hold the space", () => {
+  test("takes the space of replaced values for a write, the oldest first and no more than it needs", () => {
     const shard = shardWith(limit);
-    const target = { slot: slotOf("big"), key: "big" };
-    for (const upload of ["u1", "u2"]) {
-      shard.apply({ kind: "stage", ...target, upload, part: 0, value: new Uint8Array(49_500) });
-      shard.apply(put("big", { value: new Uint8Array(0), parts: { upload, count: 1, bytes: 49_500 } }));
+    const uploads = ["u1", "u2", "u3"];
+    for (const upload of uploads) {
+      shard.apply({ kind: "stage", slot: slotOf("big"), key: "big", upload, part: 0, value: new Uint8Array(33_000) });
+      shard.apply(put("big", { value: new Uint8Array(0), parts: { upload, count: 1, bytes: 33_000 } }));
     }
+    const stored = () => uploads.filter((upload) => shard.has(partKey("big", upload, 0)));
     shard.settle();
-    expect(retried(shard, put("next", { value }))).toMatchObject({ status: "overloaded" });
-    expect(retried(shard, put("huge", { value: new Uint8Array(60_000) }))).toMatchObject({ status: "full" });
-    shard.nowMs += ORPHAN_GRACE_FULL_MS;
+    expect(retried(shard, put("huge", { value: new Uint8Array(70_000) }))).toMatchObject({ status: "full" });
+    expect(stored()).toEqual(uploads);
     expect(retried(shard, put("next", { value }))).toMatchObject(STORED);
+    expect(stored()).toEqual(["u2", "u3"]);
+  });
+
+  test("gives the final answer to a client that it has sent away, although other writes go on", () => {
+    const shard = shardWith(limit);
+    shard.apply(...orders(100, { ttlMs: 3_600_000 }));
+    expect(shard.write(put("next", { value }))).toMatchObject({ status: "overloaded" });
+    shard.settle();
+    shard.apply(...orders(1));
+    shard.nowMs += 1.5 * COLLECTION_WAIT_MS;
+    expect(shard.write(put("next", { value }))).toMatchObject({ status: "full" });
   });
 
   describe("and an end user", () => {
@@ -146,6 +156,18 @@ describe.each(["budget", "quota"] as const)("a full %s", (limit) => {
       expect(admitted).toHaveLength(80);
     });
 
+    test.each(["are stored", "are in flight"])("race: whose appends make values kept that %s", (state) => {
+      const shard = shardWith(limit);
+      const admit = (write: KeyMutation) => {
+        const answer = shard.admission.admit(asUser(write));
+        return answer.status === "admitted" && shard.admission.reserve(answer.mutation);
+      };
+      if (state === "are stored") shard.apply(...pages(95));
+      else expect(pages(95).every(admit)).toBe(true);
+      const empty = { kind: "append", value: new Uint8Array(0), contentType: "" } as const;
+      expect(pages(95).filter(({ slot, key }) => admit({ ...empty, slot, key }))).toHaveLength(80);
+    });
+
     test("who is not refused for a full cache", () => {
       const shard = shardWith(limit);
       shard.apply(...pages(97));
@@ -180,6 +202,21 @@ test.each([
     expect(shard.write(put("theirs"))).toMatchObject(STORED);
   },
 );
+
+test("the last tenth of the volume is for kept data, and evictable values make room", () => {
+  const shard = new CollectedShard();
+  const large = new Uint8Array(600_000);
+  shard.apply(...range(10).map((at) => cached(name("p", at), { value: large })));
+  shard.volumeShare = 0.9;
+  expect(shard.write(cached("page"))).toMatchObject({ status: "full" });
+  expect(shard.write(put("order"))).toMatchObject(STORED);
+  expect(shard.admission.space.needsCleanUp()).toBe(true);
+  shard.admission.space.cleanedUp(shard.store.usage.bytes);
+  shard.settle();
+  expect([shard.counters.rows_evicted > 0, shard.has("order")]).toEqual([true, true]);
+  shard.volumeShare = 0.8;
+  expect([shard.admission.space.needsCleanUp(), shard.write(cached("page"))]).toMatchObject([false, STORED]);
+});
 
 test("an end user's writes to an anonymous namespace go on in a shard that is nearly full of kept data", () => {
   const shard = shardWith("budget");
