@@ -21,8 +21,8 @@ import type { KeptData } from "./kept-data.ts";
 const KEPT_SHARE = 4 / 5;
 /** The least data for which a full database evicts. With less, the freed space would not be worth the lost values. */
 const EVICTED_BYTES_MIN = 1024 * 1024;
-/** The share of a container's volume that evictable values may fill. */
-const VOLUME_CACHE_SHARE = 0.9;
+/** The share of a container's volume that evictable values may fill. Their eviction needs the rest, for its merges. */
+const VOLUME_CACHE_SHARE = 0.75;
 /** How long a follower's report counts. So a follower that has stopped answering does not block writes. */
 const REPORT_MS = 10_000;
 
