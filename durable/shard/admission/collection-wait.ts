@@ -22,8 +22,6 @@ const RETRY_PAUSE_MS = 3 * COLLECTION_WAIT_MS;
 
 /** What a whole pass of garbage collection has found. */
 export interface Collected {
-  /** The store's revision when the pass began. */
-  readonly revision: number;
   /** When the next of the rows that it has left can be removed, at the earliest. */
   readonly nextDeadMs: number;
   readonly hasParts: boolean;
@@ -37,6 +35,8 @@ export class CollectionWait {
   #last: Collected | undefined;
   /** When the next wait may begin. */
   #pausedUntilMs = Number.NEGATIVE_INFINITY;
+  /** Whether anything was written since the last wait began. The revision cannot tell, because a touch leaves it. */
+  hasWritten = true;
   /** Whether the last wait has made a client retry. */
   #hasSentAway = false;
   /** When the wait began whose pass has not ended yet. Undefined: there is none. */
@@ -84,6 +84,7 @@ export class CollectionWait {
     if (!this.isPending && nowMs >= this.#pausedUntilMs && this.#mayHoldDead(nowMs, mayHaveNewParts)) {
       this.sinceMs = nowMs;
       this.#hasSentAway = false;
+      this.hasWritten = false;
     }
     return this.isWaiting;
   }
@@ -97,9 +98,9 @@ export class CollectionWait {
   }
 
   #mayHoldDead(nowMs: number, mayHaveNewParts: boolean): boolean {
-    const { revision, shardMetadata, usage } = this.#deps.store;
+    const { shardMetadata, usage } = this.#deps.store;
     const last = this.#last;
-    if (last !== undefined && last.revision === revision && nowMs < last.nextDeadMs) return false;
+    if (last !== undefined && !this.hasWritten && nowMs < last.nextDeadMs) return false;
     // Parts without a value have no counter. The shard may hold some if it has the bytes of one full part, because each
     // upload begins with one.
     const mayHoldParts = (mayHaveNewParts || last?.hasParts !== false) && usage.bytes >= PART_BYTES_MAX;

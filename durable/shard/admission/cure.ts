@@ -1,16 +1,17 @@
 // Pure. Says which limit has refused a write, and how to make room. It names only the ways that work for this cluster.
 
-import { STORAGE_BYTES_LIMIT } from "../../../common/keys/budget.ts";
+import { END_USER_SHARE, STORAGE_BYTES_LIMIT } from "../../../common/keys/budget.ts";
 import { SHARDS_MAX } from "../../../routing/topology/cluster-config.ts";
 import type { StorageOptions } from "../host/replica-options.ts";
 import type { KeptShortage } from "./shortage.ts";
 
-const FREE_SPACE = 'delete values, give them a lifetime, or set "evict": true in HALO_NAMESPACES for a pure cache';
+const FREE_SPACE =
+  'delete values, write cached ones with the option evictable, or set "evict": true in HALO_NAMESPACES for a pure cache';
 
 /** The reason for which a write is refused. `cure`: the result of `budgetCure`. */
 export function fullReason(shortage: Pick<KeptShortage, "limit" | "namespace" | "isEndUsers">, cure: string): string {
   const { limit, namespace, isEndUsers } = shortage;
-  const share = isEndUsers === true ? "the share of end users in " : "";
+  const share = isEndUsers === true ? `the share of end users (${100 * END_USER_SHARE}%) in ` : "";
   switch (limit) {
     case "budget":
       return `${share}the shard's storage budget is used up by data that cannot be evicted: ${cure}`;

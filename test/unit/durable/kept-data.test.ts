@@ -85,6 +85,15 @@ describe.each(["budget", "quota"] as const)("a full %s", (limit) => {
     expect(retried(shard, put("next", { value }))).toMatchObject(STORED);
   });
 
+  test("finds a value that a touch has made expire since the last refusal", () => {
+    const shard = shardWith(limit);
+    shard.apply(...orders(100, { ttlMs: 3_600_000 }));
+    retried(shard, put("next", { value }));
+    shard.write({ kind: "touch", slot: slotOf("o000"), key: "o000", ttlMs: 1_000 });
+    shard.nowMs += 5_000;
+    expect(retried(shard, put("next", { value }))).toMatchObject(STORED);
+  });
+
   test("gives the final answer at once while nothing can have expired", () => {
     const shard = shardWith(limit);
     shard.apply(...orders(100, { ttlMs: 3_600_000 }));
@@ -113,7 +122,7 @@ describe.each(["budget", "quota"] as const)("a full %s", (limit) => {
     shard.apply(...orders(100, { ttlMs: 3_600_000 }));
     expect(shard.write(put("next", { value }))).toMatchObject({ status: "overloaded" });
     shard.settle();
-    shard.apply(...orders(1));
+    shard.write(put(name("o", 0), { value }));
     shard.nowMs += 1.5 * COLLECTION_WAIT_MS;
     expect(shard.write(put("next", { value }))).toMatchObject({ status: "full" });
   });
@@ -203,18 +212,18 @@ test.each([
   },
 );
 
-test("the last tenth of the volume is for kept data, and evictable values make room", () => {
+test("the last quarter of the volume is for kept data, and evictable values make room", () => {
   const shard = new CollectedShard();
   const large = new Uint8Array(600_000);
   shard.apply(...range(10).map((at) => cached(name("p", at), { value: large })));
-  shard.volumeShare = 0.9;
+  shard.volumeShare = 0.75;
   expect(shard.write(cached("page"))).toMatchObject({ status: "full" });
   expect(shard.write(put("order"))).toMatchObject(STORED);
   expect(shard.admission.space.needsCleanUp()).toBe(true);
   shard.admission.space.cleanedUp(shard.store.usage.bytes);
   shard.settle();
   expect([shard.counters.rows_evicted > 0, shard.has("order")]).toEqual([true, true]);
-  shard.volumeShare = 0.8;
+  shard.volumeShare = 0.7;
   expect([shard.admission.space.needsCleanUp(), shard.write(cached("page"))]).toMatchObject([false, STORED]);
 });
 
