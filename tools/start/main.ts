@@ -123,7 +123,7 @@ const USAGE = `npm start -- [options]      a replicated cluster on this machine,
   --port N                  default: 8787, or the next free port
   --data DIR                where data, token and log are kept; default: .halo
 
-Existing data keeps its shards and replicas. To change them, choose a new --data folder.
+Existing data keeps its replicas, and its shards until it needs more. To change them now, choose a new --data folder.
 In a terminal, t starts and stops sample traffic, k kills the leader, and x exits.
 Settings (docs/operate/settings.md) are taken from the environment: HALO_LEASE_MS=500 npm start`;
 
