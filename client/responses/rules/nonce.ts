@@ -2,13 +2,19 @@
 
 import type { Fields } from "./fields.ts";
 
-/** Whether the whole body may contain the nonce. An encoded body cannot be searched, and so counts as containing it. */
+/**
+ * Whether the whole body may contain the nonce. An encoded body cannot be searched, and so counts as containing it.
+ * Templates escape the punctuation of Base64 in several ways, so only the letters and digits between it are compared.
+ */
 export function mayContainNonce(fields: Fields, body: Uint8Array, nonce: string): boolean {
-  if (fields.has("content-encoding")) return true;
-  // Compares bytes, because decoding a large body would need memory that no budget has granted.
-  const bytes = new TextEncoder().encode(nonce);
-  const [first = 0] = bytes;
+  return fields.has("content-encoding") || (nonce.match(/[a-z\d]+/gi) ?? []).every((run) => containsAscii(body, run));
+}
+
+/** Compares bytes, because decoding a large body would need memory that no budget has granted. */
+function containsAscii(body: Uint8Array, text: string): boolean {
+  const codes = Array.from(text, (char) => char.charCodeAt(0));
+  const [first = 0] = codes;
   for (let at = body.indexOf(first); at >= 0; at = body.indexOf(first, at + 1))
-    if (bytes.every((byte, offset) => body[at + offset] === byte)) return true;
+    if (codes.every((code, offset) => body[at + offset] === code)) return true;
   return false;
 }
