@@ -5,6 +5,8 @@
 export const UNCOUNTED = "none";
 /** A read that finds a value with this label counts as a miss. */
 export const MISS = "miss";
+/** Joins a label to a further part. A read with both also counts for a value that has only the first. */
+export const NARROWER = "x";
 
 const PARAMETER = "; halo-count=";
 
@@ -23,5 +25,5 @@ export function countsAsHit(found: { readonly contentType: string } | undefined,
   const at = found.contentType.indexOf(PARAMETER);
   if (at < 0) return true;
   const own = found.contentType.slice(at + PARAMETER.length);
-  return own === MISS ? false : own === label || undefined;
+  return own === MISS ? false : own === label || label?.startsWith(own + NARROWER) || undefined;
 }

@@ -18,6 +18,8 @@ class Site {
   /** What Cache-Status has said. */
   readonly seen = { reads: 0, hits: 0 };
   originMs = 20;
+  /** The bindings of the application. */
+  env = {};
   readonly cluster: Cluster;
   readonly #setup: (typeof SETUPS)[number];
 
@@ -40,7 +42,7 @@ class Site {
             const halo = new application.Halo({ binding: embedded, consistency, namespace: "site", onError() {} });
             const app = new application.Hono().use(application.honoCache({ halo })).get("*", () => this.#respond(path));
             const context = { waitUntil, passThroughOnException() {}, props: {} };
-            return await read(await app.fetch(new Request(SITE + path, { headers }), {}, context));
+            return await read(await app.fetch(new Request(SITE + path, { headers }), this.env, context));
           }),
     );
     this.seen.reads++;
@@ -73,6 +75,7 @@ class Site {
   async #respond(path: string): Promise<Response> {
     await this.cluster.time.pass(path === "/slow" ? 3_000 : this.originMs);
     const headers = { "Cache-Control": CACHE_CONTROL[path] ?? "max-age=600", ETag: '"1"' };
+    if (path === "/html") return new Response("page", { headers: { ...headers, "Content-Type": "text/html" } });
     const vary = path === "/by-browser" ? { Vary: "User-Agent" } : undefined;
     return new Response(path === "/large" ? "x".repeat(200_000) : "page", { headers: { ...headers, ...vary } });
   }
@@ -156,3 +159,16 @@ describe.each(SETUPS)("%s", (setup) => {
     }),
   );
 });
+
+test.each([
+  ["/html", { reads: 6, hits: 4 }],
+  ["/text", { reads: 6, hits: 5 }],
+])("each visit of %s counts once, also after a deployment", (path, expected) =>
+  withSite("strong", async (site) => {
+    for (const id of ["1", "2"]) {
+      site.env = { VERSION: { id, tag: "", timestamp: "" } };
+      await site.repeat(3, path);
+    }
+    expect([site.seen, await site.reported()]).toEqual([expected, expected]);
+  }),
+);

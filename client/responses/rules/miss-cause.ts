@@ -21,7 +21,18 @@ export function checksumsOf(fields: Fields): Checksums {
 export function differsParameter(first: Checksums, own: Checksums): string {
   const [a, b] = [new Map(first), new Map(own)];
   const names = [...new Set([...b.keys(), ...a.keys()])].filter((name) => a.get(name) !== b.get(name));
-  return names.length === 0 ? "" : `; differs="${names.slice(0, NAMED_MAX).join(" ")}"`;
+  return parameterOf(names.slice(0, NAMED_MAX));
+}
+
+/** Removes a name from `differs` in a Cache-Status field. */
+export function withoutDiffering(cacheStatus: string, name: string): string {
+  return cacheStatus.replace(/; differs="([^"]*)"/g, (_, names: string) =>
+    parameterOf(names.split(" ").filter((one) => one !== name)),
+  );
+}
+
+function parameterOf(names: readonly string[]): string {
+  return names.length === 0 ? "" : `; differs="${names.join(" ")}"`;
 }
 
 /** Returns the names in `differs` of the last cache in a Cache-Status field. */

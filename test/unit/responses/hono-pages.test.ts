@@ -69,6 +69,21 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, every, NONCE, secureHea
       expect((await visit("2")).body).toBe(body);
     });
 
+    test("Cache-Status does not name the version as a header that could be ignored", async () => {
+      const { visit } = site();
+      await visit("1");
+      expect((await visit("2")).note).toBe("Halo; fwd=vary-miss; fwd-status=200; stored");
+      expect((await visit("2", { headers: { "X-Other": "1" } })).note).toContain('; differs="x-other"');
+    });
+
+    test("a 404 does not hide the page that a deployment has added", async () => {
+      const app = new Hono<{ Bindings: { V: { id: string } } }>().use(cache({ halo: createTestHalo(), ttlMs: 60_000 }));
+      app.get("*", (c) => (c.env.V.id === "1" ? c.notFound() : c.html("page")));
+      const visit = (id: string) => replyOf(app.request(PAGE, {}, { V: metadataOf(id) }));
+      const replies = [await visit("1"), await visit("1"), await visit("2")];
+      expect(replies.map(({ status, isHit }) => `${status} ${isHit}`)).toEqual(["404 false", "404 true", "200 false"]);
+    });
+
     test("without the binding, a page outlives a deployment", async () => {
       const { visit } = site();
       const others = { SERVICE: new Proxy({}, { get: () => () => {} }), NONE: null, ITEM: { id: "7" } };
@@ -203,6 +218,12 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, every, NONCE, secureHea
       await writer.close();
       expect(await text).toContain(sent);
       expect((await replyOf(app.request(PAGE))).body).toBe("next");
+    });
+
+    test("a nonce is found although a template has escaped it", async () => {
+      const { visit } = site((c, nonce) => c.html(nonce.replace(/[=/+]/g, (char) => `&#${char.charCodeAt(0)};`)));
+      await visit();
+      expect((await visit()).note).toBe("Halo; fwd=bypass; detail=nonce");
     });
 
     test("an encoded body is not stored", async () => {

@@ -40,3 +40,14 @@ test("an origin that invents names does not grow the index without bound", async
   expect(vary).toContain("x-name-39");
   expect(vary.length).toBeLessThanOrEqual(32);
 });
+
+test("a fresh variant stays beside one that is validated at each use and has another Vary", async () => {
+  const site = new Site();
+  const validated = { "Cache-Control": "no-cache", ETag: '"a"', Vary: "A" };
+  site.origin = ({ headers }) => new Response("", { headers: headers.get("Accept") === "a/b" ? FRESH : validated });
+  const notes: unknown[] = [];
+  for (let round = 0; round < 5; round++)
+    for (const Accept of ["a/b", "text/html"])
+      notes.push((await site.visit({ isMiddleware: true, headers: { Accept, "User-Agent": "b" } })).note);
+  expect([notes.at(-4), notes.at(-2)]).toEqual(Array(2).fill(expect.stringContaining("hit")));
+});
