@@ -8,12 +8,12 @@ import { type Check, pass, skip, warn } from "./check.ts";
 const NAME = "capacity";
 
 /** Returns a warning for each limit that is near, or else one line with the largest kept share. */
-export function checkCapacity({ shards }: ClusterView): Check[] {
-  const warnings = storageProblemsOf(shards).map(({ shard, text, advice }) =>
+export function checkCapacity(view: ClusterView): Check[] {
+  const warnings = storageProblemsOf(view).map(({ shard, text, advice }) =>
     warn(NAME, shard === undefined ? text : `in shard ${shard}, ${text}`, advice),
   );
   if (warnings.length > 0) return warnings;
-  const found = mostKept(shards);
+  const found = mostKept(view.shards);
   if (found === undefined) return [skip(NAME, "no shard has reported its storage budget")];
   const held = `${formatBytes(found.usedBytes)} of ${formatBytes(found.budgetBytes)}`;
   return [

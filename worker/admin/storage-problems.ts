@@ -2,13 +2,14 @@
 // kept data counts, because evictable values make room for it. All figures are those that the replicas report.
 
 import { END_USER_SHARE, KEPT_WARN_SHARE } from "../../common/keys/budget.ts";
-import type { ShardView } from "./admin-schemas.ts";
+import type { ClusterView, ShardView } from "./admin-schemas.ts";
 import { replicasOf } from "./limit-advice.ts";
 
 /** A container keeps all replicas on one volume, so another shard or a successor would only need more of it. */
 export const ENLARGE_VOLUME = "enlarge the volume: see docs/operate/container.md#memory-and-disk";
 export const FREE_DATABASE = "free storage in the account or on the disk, then delete values or add a shard";
 const RAISE_QUOTA = "raise the namespace's quotaBytesPerShard in HALO_NAMESPACES, or delete values";
+const AWAIT_MOVES = "wait until the resize has moved this shard's data";
 const RUNBOOK = "see docs/operate/runbooks/storage-full.md";
 
 export interface StorageProblem {
@@ -20,8 +21,9 @@ export interface StorageProblem {
 
 type Capacity = NonNullable<ShardView["capacity"]> & { readonly shard: number };
 
-export function storageProblemsOf(shards: readonly ShardView[]): StorageProblem[] {
-  return [diskProblemOf(shards), budgetProblemOf(shards), quotaProblemOf(shards)].filter((one) => one !== undefined);
+export function storageProblemsOf(view: ClusterView): StorageProblem[] {
+  const { shards } = view;
+  return [diskProblemOf(shards), budgetProblemOf(view), quotaProblemOf(shards)].filter((one) => one !== undefined);
 }
 
 /** Returns the capacity of the shard with the largest kept share, or undefined if no shard has reported its own. */
@@ -55,9 +57,11 @@ function diskProblemOf(shards: readonly ShardView[]): StorageProblem | undefined
   return keptProblem(found?.keptVolumeShare ?? 0, "the container's volume", ENLARGE_VOLUME);
 }
 
-function budgetProblemOf(shards: readonly ShardView[]): StorageProblem | undefined {
+function budgetProblemOf({ moves, shards }: ClusterView): StorageProblem | undefined {
   const found = mostKept(shards);
-  return found && keptProblem(keptShareOf(found), "the storage", found.cure ?? RUNBOOK, found.shard);
+  if (found === undefined) return undefined;
+  const advice = moves.pending.some(({ from }) => from === found.shard) ? AWAIT_MOVES : (found.cure ?? RUNBOOK);
+  return keptProblem(keptShareOf(found), "the storage", advice, found.shard);
 }
 
 function quotaProblemOf(shards: readonly ShardView[]): StorageProblem | undefined {

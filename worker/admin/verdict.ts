@@ -37,7 +37,7 @@ const REPLACEMENT =
 
 export function verdictOf(view: ClusterView): Verdict {
   const { outages, unavailable } = outagesOf(view);
-  const problems = [...outages, ...replicaProblemsOf(view), ...storageProblemsOf(view.shards), ...delaysOf(view)];
+  const problems = [...outages, ...replicaProblemsOf(view), ...storageProblemsOf(view), ...delaysOf(view)];
   const state = outages.length > 0 ? "failing" : problems.length > 0 ? "degraded" : "healthy";
   return { state, summary: SUMMARIES[state], problems, unavailable };
 }

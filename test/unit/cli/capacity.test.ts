@@ -55,6 +55,16 @@ test("`doctor` names each limit that is near, with its shard and its own advice"
   ]);
 });
 
+test.each([
+  [1, "wait until the resize"],
+  [0, "add room"],
+])("while shard %i gives slots away, the advice for a full shard 1 is: %s", (from, advice) => {
+  const moves = { pending: [{ from, to: 2, slots: 8 }], cancelled: [] };
+  expect(checkCapacity({ ...holding({ keptBytes: 800 }), moves })).toMatchObject([
+    { advice: expect.stringContaining(advice) },
+  ]);
+});
+
 test("a faulty replica's full database is reported once", () => {
   const { problems } = verdictOf(withReplica({ health: "faulty", fault: "full", databaseFull: true }));
   expect(problems).toMatchObject([{ text: expect.stringContaining("is faulty") }]);
