@@ -59,7 +59,7 @@ test.each([
   [1, "wait until the resize"],
   [0, "add room"],
 ])("while shard %i gives slots away, the advice for a full shard 1 is: %s", (from, advice) => {
-  const moves = { pending: [{ from, to: 2, slots: 8 }], cancelled: [] };
+  const moves = { pending: [{ from, to: 2, epoch: 1, slots: 8 }], cancelled: [] };
   expect(checkCapacity({ ...holding({ keptBytes: 800 }), moves })).toMatchObject([
     { advice: expect.stringContaining(advice) },
   ]);
