@@ -35,7 +35,8 @@ function withShards(shards: number, run: (cluster: Cluster) => Promise<void>) {
 
 /** By default, each value takes about 2% of a quota. */
 async function fill({ halo }: Cluster, namespace: string, count: number, prefix = "", bytes = 520): Promise<void> {
-  for (let at = 0; at < count; at++) await halo.namespace(namespace).set(`${prefix}${at}`, "v".repeat(bytes));
+  for (let at = 0; at < count; at++)
+    await halo.namespace(namespace).set(`${prefix}${at}`, "v".repeat(bytes), { evictable: true });
 }
 
 async function expectKeptAndWritable(cluster: Cluster, namespace: string, count: number): Promise<void> {
@@ -118,7 +119,10 @@ test.for(
     const cache = deployment.client({ namespace: given.namespace, idempotency: false });
     let written = 0;
     const write = async () => {
-      await cache.setMany(Array.from({ length: 20 }, () => [`${written++}`, "v".repeat(given.bytes)]));
+      await cache.setMany(
+        Array.from({ length: 20 }, () => [`${written++}`, "v".repeat(given.bytes)]),
+        { evictable: true },
+      );
       await time.pass(50);
     };
     for (let at = 0; at < given.before; at++) await write();

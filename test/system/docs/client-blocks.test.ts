@@ -67,7 +67,8 @@ async function linesOf(code: string): Promise<readonly string[]> {
     "hono/utils/crypto": honoCrypto,
     zod,
   };
-  const [request, env, ctx] = [new Request("https://example.com/"), { HALO: binding }, { waitUntil }];
+  const env = { HALO: binding, CF_VERSION_METADATA: { id: "1" } };
+  const [request, ctx] = [new Request("https://example.com/"), { waitUntil }];
   const worker = await runBlock(code, modules, {
     ...client,
     ...{ halo, haloKV: kv.haloKV, embedded: binding, url: URL_OF_TESTS, token: edge.token, request, env, ctx },
