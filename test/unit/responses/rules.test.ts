@@ -177,10 +177,12 @@ async function renewedSite(renewal: Renewal, response: string): Promise<Site> {
   return site;
 }
 
-/** The rules that depend only on a response's fields. A 304 changes neither the stored status nor the stored length. */
+/** The rules that depend only on a response's fields. A 304 does not change the stored status, length or type. */
 const STORING_RULES = RULES.filter(
   ([, response, , request, , then]) =>
-    !/^\d|Content-Length/.test(response) && then === undefined && /^(?:$|Accept|Authorization)/.test(request),
+    !/^\d|Content-Length|Content-Type/.test(response) &&
+    then === undefined &&
+    /^(?:$|Accept|Authorization)/.test(request),
 );
 
 test.for(sweep(STORING_RULES))(
