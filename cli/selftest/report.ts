@@ -18,6 +18,7 @@ export const GUARANTEES = {
   quiescence: "An idle cluster runs no timers and costs almost nothing.",
   access: "Reading or changing data requires a valid token or a signed URL.",
   transactions: "Transactions are atomic and strictly serializable across shards.",
+  retention: "A value stays until it expires or is removed, unless it is evictable, as cached results are.",
 } as const;
 
 export const CHECKS = {

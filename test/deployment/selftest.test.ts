@@ -37,6 +37,7 @@ test("a healthy cluster on a zone passes within the stated limits, and the figur
     expect(open.map(({ name, verdict, detail }) => (verdict === "fail" ? detail : name))).toEqual([
       "durability",
       "failover",
+      "retention",
     ]);
     expect(report.requests).toBe(requests);
     expect(report.requests).toBeLessThan(1_000);
