@@ -11,7 +11,7 @@ import type { Coverage } from "../coverage.ts";
 import type { Report } from "./report.ts";
 
 /** The only namespace of a simulation that has `evict: true`. */
-export const CACHE_NAMESPACE = "cache";
+export const EVICTING_NAMESPACE = "spare";
 
 const isFlagged = (row: StoredRow): boolean => row.extras?.isEvictable === true;
 
@@ -56,12 +56,13 @@ export class KeptValuesChecker {
   #judgeEviction(store: Store, index: number, row: StoredRow): void {
     const namespace = chargedNamespaceOf(row.key);
     if (!isFlagged(row)) {
-      if (namespace === CACHE_NAMESPACE) this.#coverage.count("plain value evicted under evict: true");
+      if (namespace === EVICTING_NAMESPACE) this.#coverage.count("plain value evicted under evict: true");
       else this.#report(`the kept value of ${JSON.stringify(row.key)} is evicted at ${index}`);
       return;
     }
     const { keys, evictableKeys = 0 } = store.usage.of(namespace);
-    if (namespace !== CACHE_NAMESPACE && evictableKeys < keys) this.#coverage.count("value evicted beside kept ones");
+    if (namespace !== EVICTING_NAMESPACE && evictableKeys < keys)
+      this.#coverage.count("value evicted beside kept ones");
     if (row.extras?.purgeRevision !== undefined) this.#coverage.count("value evicted after its slot has moved");
   }
 

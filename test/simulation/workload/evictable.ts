@@ -8,7 +8,7 @@ import type { TransactionOperation } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { NamespaceSettings } from "../../../settings/namespace-settings.ts";
 import type { SeededRandom } from "../../support/random.ts";
-import { CACHE_NAMESPACE } from "../checkers/kept-values.ts";
+import { EVICTING_NAMESPACE } from "../checkers/kept-values.ts";
 import type { SwarmConfig } from "../swarm.ts";
 import { bytesOf } from "../values.ts";
 import type { Actor, WorkloadObject } from "./actor.ts";
@@ -35,7 +35,7 @@ export function storageFor(config: SwarmConfig, isStormy: boolean): StorageOptio
   const quota = isLimited ? { quotaBytesPerShard: Math.ceil(QUOTA_BYTES / cluster.shards) } : {};
   const namespaces = new Map<string, NamespaceSettings>([
     [MIXED_NAMESPACE, quota],
-    [CACHE_NAMESPACE, { ...quota, evict: true }],
+    [EVICTING_NAMESPACE, { ...quota, evict: true }],
     [BRIEF_NAMESPACE, { ttlMs: BRIEF_TTL_MS }],
   ]);
   if (hasQuota === true && tightBytes !== undefined) namespaces.set("", { quotaBytesPerShard: tightBytes });
@@ -51,7 +51,7 @@ export class Evictable implements WorkloadObject {
   #numbers = 0;
 
   constructor(random: SeededRandom, valueBytes = VALUE_BYTES) {
-    this.name = random.fork("eviction").chance(CACHE_SHARE) ? CACHE_NAMESPACE : MIXED_NAMESPACE;
+    this.name = random.fork("eviction").chance(CACHE_SHARE) ? EVICTING_NAMESPACE : MIXED_NAMESPACE;
     this.keys = KEYS.map((key) => storedKey(this.name, key));
     this.#valueBytes = valueBytes;
   }

@@ -6,7 +6,7 @@ import { slotOf } from "../../../routing/slots.ts";
 import { checkLinearizability, type Model } from "../../../verification/checkers/wing-gong-lowe.ts";
 import { CELLS_MODEL, type CellCommand, type CellOperation, evictingModel } from "../checkers/cells-model.ts";
 import { checkFills } from "../checkers/fills.ts";
-import { CACHE_NAMESPACE } from "../checkers/kept-values.ts";
+import { EVICTING_NAMESPACE } from "../checkers/kept-values.ts";
 import { checkLargeValues } from "../checkers/large-values.ts";
 import { checkLifetimes } from "../checkers/lifetimes.ts";
 import { checkLock } from "../checkers/locks.ts";
@@ -82,7 +82,7 @@ function judgeObject(
   if (object instanceof Cells) judgeCells(object.name, history.of(object.name), CELLS_MODEL, world, linearizability);
   else if (object instanceof Evictable) {
     const byKey = Map.groupBy(history.of(object.name), ({ command }) => command.key);
-    const model = evictingModel(object.name === CACHE_NAMESPACE);
+    const model = evictingModel(object.name === EVICTING_NAMESPACE);
     for (const ofKey of byKey.values()) judgeCells(object.name, ofKey, model, world, linearizability);
   } else if (object instanceof Tagged) object.judge(reportOf("purge never undone"));
   else if (object instanceof Repeats) object.judge(reportOf("applied once"));
