@@ -3,7 +3,7 @@
 // other languages can compute the same slot. It is not cryptographic: clients can choose keys for a certain slot, which
 // hash tags allow anyway.
 
-import { xxHash32 } from "js-xxhash";
+import { xxHash32 } from "../common/xxhash32.ts";
 
 /**
  * Returns an unsigned 32-bit number. Unpaired surrogates count as U+FFFD, as in every UTF-8 encoder of the web
@@ -15,7 +15,7 @@ export const hash32: HashFunction = (text) => xxHash32(asciiBytes(text) ?? text)
 
 /** The same hash for bytes. `seed`: a number that also determines the hash. */
 export function hashBytes(bytes: Uint8Array, seed = 0): number {
-  return xxHash32(bytes, seed >>> 0);
+  return xxHash32(bytes, seed);
 }
 
 /**

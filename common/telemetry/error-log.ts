@@ -4,8 +4,8 @@
 // The id is a hash of the logged fields. So a repeated error has the same id in every isolate, and its id leads to a
 // logged event even if the repetition itself was not logged.
 
-import { xxHash32 } from "js-xxhash";
 import { VERSION } from "../version.ts";
+import { xxHash32 } from "../xxhash32.ts";
 import { detailsOf, errorReference, isExpected, referencedErrorId } from "./error-details.ts";
 import { type Log, log } from "./log.ts";
 
