@@ -2,8 +2,8 @@
 // results must never change. A test compares them with those of `js-xxhash`.
 //
 // Every stored byte is hashed several times on each replica. The libraries in plain JavaScript do not use `Math.imul`,
-// and are several times slower. Those in WebAssembly start asynchronously, and copy their input into a memory that
-// never shrinks.
+// and the one in the test takes about 1.6 times as long in workerd. Those in WebAssembly start asynchronously, and copy
+// their input into a memory that never shrinks.
 
 /** Every runtime has this class, but the types of pure code lack it. */
 declare const TextEncoder: new () => { encode(text: string): Uint8Array };
