@@ -36,6 +36,7 @@ import { ReadMeter } from "./reads/read-meter.ts";
 import { ReadPath } from "./reads/read-path.ts";
 import { RegionReads } from "./reads/region-reads.ts";
 import { ScanPath } from "./reads/scan-path.ts";
+import { TailStates } from "./reads/tail-states.ts";
 import { StandbySync } from "./standby/standby-sync.ts";
 import { ActivityMeter } from "./telemetry/activity.ts";
 import { RequestTimer } from "./telemetry/request-timer.ts";
@@ -157,6 +158,7 @@ function createShared(services: AllServices) {
     nearCache: new NearCacheReplies({ ...services, journal, uses }),
     meter: new ReadMeter({ ...services, uses }),
     regions: new RegionReads(services),
+    tail: new TailStates(services),
     evictionWait: new EvictionWait(services),
     limits: new LimitPath(services, (mutation, deadlineMs, isBackground) =>
       commits.submitOne(mutation, deadlineMs, isBackground ? { step: "bulk" } : {}),
@@ -176,6 +178,7 @@ function createParts(services: AllServices) {
   const standby = new StandbySync(services);
   const checkpoints = new Checkpoints(services, standby, (index) => {
     states.replaced();
+    shared.tail.drop();
     shared.journal.restartAt(index);
     commits.replacedBySnapshot(index);
   });

@@ -40,6 +40,8 @@ export const MEMORY_RESERVATION_MS = 30_000;
 export const DIRTY_BYTES_MIN = 256 * 1024;
 /** Estimated memory of a range tombstone. */
 const TOMBSTONE_BYTES = 80;
+/** Estimated memory of the tables that each fork of a store copies, such as the last changes of keys. */
+const FORK_BYTES = 64 * 1024;
 
 export class IsolateMemory {
   readonly indexes: ReturnType<typeof indexCache>;
@@ -70,6 +72,8 @@ export interface ReplicaMemoryDeps {
   readonly core: RaftNode;
   readonly store: Store;
   readonly commits: { readonly waitingBytes: number };
+  /** The forks of the store that quorum reads share. */
+  readonly tail: { readonly forks: readonly Store[]; drop(): void };
   /** The other parts that hold memory. */
   readonly holders: readonly { readonly heldBytes: number }[];
 }
@@ -100,13 +104,28 @@ export class ReplicaMemory {
 
   /** Records what the replica holds. Returns whether it must take a checkpoint to free memory. */
   update(): boolean {
-    const { commits, core, holders, store } = this.#deps;
-    const { retained, waiting } = this.#isolate;
-    const { purges, transactions } = store.shardMetadata;
-    let bytes = store.dirtyBytes + purges * TOMBSTONE_BYTES + transactions.bytes + DEFAULT_TREE_LIMITS.cacheBytes;
-    for (const { heldBytes } of holders) bytes += heldBytes;
-    waiting.hold(this.#reservation, commits.waitingBytes);
-    this.#isShort = !retained.hold(this.#reservation, bytes + core.status.logCacheBytes);
+    const { commits, store, tail } = this.#deps;
+    this.#isolate.waiting.hold(this.#reservation, commits.waitingBytes);
+    this.#isShort = !this.#holdRetained();
+    // Drops the forks first, because a read can make them again without writing anything.
+    if (this.#isShort && tail.forks.length > 0) {
+      tail.drop();
+      this.#isShort = !this.#holdRetained();
+    }
     return this.#isShort && store.dirtyBytes >= DIRTY_BYTES_MIN;
   }
+
+  /** Returns whether the replica is within its share. */
+  #holdRetained(): boolean {
+    const { core, holders, store, tail } = this.#deps;
+    let bytes = storeBytes(store) + DEFAULT_TREE_LIMITS.cacheBytes + core.status.logCacheBytes;
+    for (const { heldBytes } of holders) bytes += heldBytes;
+    for (const fork of tail.forks) bytes += FORK_BYTES + storeBytes(fork);
+    return this.#isolate.retained.hold(this.#reservation, bytes);
+  }
+}
+
+/** Estimated memory of the unwritten rows, purges and open transactions of a store. */
+function storeBytes({ dirtyBytes, shardMetadata: { purges, transactions } }: Store): number {
+  return dirtyBytes + purges * TOMBSTONE_BYTES + transactions.bytes;
 }

@@ -1,11 +1,10 @@
 // A voter's answer to a quorum read (wire/quorum-read.ts). It runs no turn: it stores nothing, starts no timer and wakes
-// no group. Entries that may be uncommitted are applied to a fork of the store, so every kind of command counts, and
-// this file needs no list of them. Platform-free.
+// no group. Entries that may be uncommitted are applied to forks of the store (tail-states.ts), so every kind of
+// command counts, and this file needs no list of them. Platform-free.
 
 import { countsAsHit } from "../../../common/keys/count-label.ts";
 import { CLOCK_SKEW_MS_MAX } from "../../../common/time/replica-timing.ts";
 import { isNearGroup } from "../../raft/config.ts";
-import { decodeBatch } from "../../store/batch-codec.ts";
 import { aliveAt } from "../../store/commands/target.ts";
 import type { RowPosition } from "../../store/model/entry.ts";
 import { isStale } from "../../store/model/lifetime.ts";
@@ -18,11 +17,11 @@ import { replicaOf } from "../host/ownership.ts";
 import type { Ports } from "../host/replica-options.ts";
 import { changesAfter } from "../mechanisms/expiry-guard.ts";
 import { roleOf } from "../mechanisms/leadership.ts";
-import { logTail } from "../mechanisms/log-tail.ts";
 import type { Services } from "../mechanisms/services.ts";
 import { BATCH_REPLY_BYTES_MAX } from "./batched-reads.ts";
 import type { ReadMeter } from "./read-meter.ts";
 import { isOmitted, shown } from "./shown.ts";
+import type { TailStates } from "./tail-states.ts";
 
 /** Time over which strong reads are counted. */
 const WINDOW_MS = 1_000;
@@ -42,6 +41,7 @@ interface View {
 interface QuorumPathDeps extends Ports<"storage" | "timers">, Services<"isReadReplica" | "core" | "driver" | "store"> {
   readonly access: KeyAccess;
   readonly meter: ReadMeter;
+  readonly tail: TailStates;
 }
 
 export class QuorumPath {
@@ -148,21 +148,13 @@ export class QuorumPath {
    * or slots.
    */
   #wholeLogView({ keys }: QuorumReadRequest, nowMs: number): View | undefined {
-    const { access, core, store } = this.#deps;
-    const tail = logTail(core);
-    if (tail === undefined || tail.some(({ kind }) => kind === "config")) return undefined;
-    const batches = tail.filter(({ kind }) => kind === "batch");
-    const state = batches.length === 0 ? store : store.fork();
-    let isPending = false;
-    if (state !== store) {
-      const before = summaryOf(store, keys);
-      for (const { data } of batches) {
-        state.apply(decodeBatch(data));
-        // Compares after every entry, because a later entry may undo this one, and only this one may be committed.
-        isPending ||= summaryOf(state, keys) !== before;
-      }
-      if (state.shardMetadata.slots.dirty > 0) return undefined;
-    }
+    const { access, store, tail } = this.#deps;
+    const states = tail.current();
+    if (states === undefined) return undefined;
+    const state = states.at(-1) ?? store;
+    const before = state === store ? undefined : summaryOf(store, keys);
+    // Compares after every entry, because a later entry may undo this one, and only this one may be committed.
+    const isPending = states.some((after) => summaryOf(after, keys) !== before);
     const untilMs = Math.max(nowMs, access.clockAt(nowMs), state.clockMs) + CLOCK_SKEW_MS_MAX;
     return { state, isPending, sinceMs: store.clockMs, untilMs };
   }

@@ -81,7 +81,7 @@ export const QUORUM_READS: readonly Mutant[] = [
   {
     name: "pending-purge-ignored",
     mistake: "a replica's answer ignores a purge after its commit index",
-    file: ANSWER,
+    file: "durable/shard/reads/tail-states.ts",
     find: "state.apply(decodeBatch(data));",
     replace:
       'state.apply({ ...decodeBatch(data), mutations: decodeBatch(data).mutations.filter(({ kind }) => kind !== "purge") });',

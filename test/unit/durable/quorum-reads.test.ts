@@ -1,10 +1,12 @@
 // Strong reads from a majority: the production shard client on a group of real replicas.
 
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { CLOCK_SKEW_MS_MAX } from "../../../common/time/replica-timing.ts";
 import { withChecksum } from "../../../durable/raft/log/entry.ts";
+import { ISOLATE_LIMITS, IsolateMemory } from "../../../durable/shard/host/isolate-memory.ts";
 import { TAIL_ENTRIES_MAX } from "../../../durable/shard/mechanisms/log-tail.ts";
 import { encodeBatch } from "../../../durable/store/batch-codec.ts";
+import { Store } from "../../../durable/store/store.ts";
 import { pack, unpack } from "../../../durable/wire/codec.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import type { QuorumReadRequest } from "../../../durable/wire/quorum-read.ts";
@@ -326,5 +328,88 @@ describe("a replica", () => {
     expect(host.replica.quorumRead(requestTo(host, []))).toMatchObject({ reason: "keys: expected 1 to 1000, got 0" });
     const wrong = [{ key: "k", slot: slotOf("k") ^ 1 }];
     expect(host.replica.quorumRead(requestTo(host, wrong))).toMatchObject({ status: "invalid" });
+  });
+});
+
+describe("a follower with an unapplied write", () => {
+  const VALUE = "v".repeat(500_000);
+
+  /** A quiescent group in one isolate, whose last write is a large value of another key than `k`. */
+  async function holding() {
+    const group = new ShardGroup({ replicas: 3, regions: ["weur"] });
+    const memory = new IsolateMemory(() => group.clock.nowMs);
+    group.memory = memory;
+    hibernate(group);
+    await group.lead(0);
+    const writer = new Edge(group);
+    await writer.put("k", "old");
+    await group.clock.pass(2 * T.quiesceAfterMs);
+    await writer.put("other", VALUE);
+    const { holder } = followersOf(group);
+    const fork = vi.spyOn(Store.prototype, "fork");
+    onTestFinished(() => fork.mockRestore());
+    const read = (key = "k") => holder.replica.quorumRead(requestTo(holder, [target(key)]));
+    const forksOfThreeReads = () => {
+      fork.mockClear();
+      for (let at = 0; at < 3; at++) expect(read()).toMatchObject({ result: { isPending: false } });
+      return fork.mock.calls.length;
+    };
+    return { group, memory, writer, holder, read, forksOfThreeReads };
+  }
+
+  test("applies it once for all reads, and decides for each key whether it is pending", async () => {
+    const { group, writer, holder, read, forksOfThreeReads } = await holding();
+    expect([forksOfThreeReads(), forksOfThreeReads()]).toEqual([1, 0]);
+    const request = { ...requestTo(holder, [target("other")]), valueBytesMax: VALUE.length * 2 };
+    expect(holder.replica.quorumRead(request)).toMatchObject({ result: { isPending: true } });
+    group.network.fault(followersOf(group).skipped.member, "silent");
+    await writer.put("k", "newer");
+    expect(read()).toMatchObject({ result: { items: [{ entry: { size: "newer".length } }] } });
+  });
+
+  test("shows the entry of a later leader that has replaced it at the same index", async () => {
+    const { group, holder, read } = await holding();
+    const { lastIndex, term } = holder.replica.status();
+    expect(read()).toMatchObject({ result: { isPending: false } });
+    const data = encodeBatch({ stampMs: group.clock.nowMs, mutations: [holder.putRequest("k", "later").mutation] });
+    const entry = withChecksum({ index: lastIndex, term: term + 1, kind: "batch", data });
+    await group.clock.until(
+      Promise.resolve(
+        holder.replica.receive({
+          ...{ v: PROTOCOL_VERSION, kind: "append", from: followersOf(group).skipped.member, to: holder.member },
+          ...{ term: term + 1, prevIndex: lastIndex - 1, prevTerm: term, entries: [entry], commit: lastIndex - 1 },
+          ...{ sequence: 1, sentAtMs: 0, leaseMs: 0, leaseHeld: false, echoMs: 0, quiesce: false },
+        }),
+      ),
+    );
+    expect(read()).toMatchObject({
+      last: { index: lastIndex, term: term + 1 },
+      result: { isPending: true, items: [{ entry: { size: "later".length } }] },
+    });
+  });
+
+  test("counts the fork in the isolate's budget, until the write is applied", async () => {
+    const { group, memory, forksOfThreeReads } = await holding();
+    const applied = await holding();
+    const before = memory.retained.bytes;
+    forksOfThreeReads();
+    expect(memory.retained.bytes - before).toBeGreaterThan(VALUE.length);
+    for (const one of [group, applied.group]) {
+      for (let at = 0; at < 20; at++) await one.clock.until(one.host(0).put("k", "new"));
+      await one.clock.pass(T.quiesceAfterMs);
+    }
+    expect(memory.retained.bytes).toBe(applied.memory.retained.bytes);
+  });
+
+  test("keeps no fork while the isolate is short of memory, and still answers", async () => {
+    const { memory, forksOfThreeReads } = await holding();
+    const neighbour = { caller: "neighbour", durationMs: 60_000 };
+    const before = memory.retained.bytes;
+    forksOfThreeReads();
+    memory.retained.hold(neighbour, ISOLATE_LIMITS.retained);
+    expect([forksOfThreeReads(), forksOfThreeReads()]).toEqual([2, 3]);
+    memory.retained.hold(neighbour, 0);
+    expect(memory.retained.bytes).toBeLessThanOrEqual(before);
+    expect([forksOfThreeReads(), forksOfThreeReads()]).toEqual([1, 0]);
   });
 });
