@@ -116,8 +116,7 @@ export async function callCache<T>(
     if (signal?.aborted || !isOutage(error)) throw error;
     if (isFromEdge(error)) edge?.circuit.answered();
     // Sends a write again in the background, where it waits for its shard, because it may replace an outdated value.
-    if (failsFast && ifOpen === "send" && isShardDown(error) && error.retryable !== false)
-      return outage(policy, sentAgain(error), task(unawaited));
+    if (failsFast && ifOpen === "send" && isSentAgain(error)) return outage(policy, sentAgain(error), task(unawaited));
     return outage(policy, error, error === timeout ? running : undefined);
   } finally {
     watch.end();
@@ -141,6 +140,11 @@ function timeoutOf(fallbackAfterMs: number, waitMs: number): number {
 /** Whether the edge has given up on a shard. A caller with a fallback does not wait for a retry then. */
 export function isShardDown({ slug }: HaloError): boolean {
   return slug === "unavailable" || slug === "purge-incomplete";
+}
+
+/** Whether a cache sends a write again in the background after this error. */
+export function isSentAgain(error: HaloError): boolean {
+  return isShardDown(error) && error.retryable !== false;
 }
 
 /**
@@ -219,7 +223,7 @@ const OUTAGES = [
 ];
 
 /** Whether Halo has failed, and not its caller. A reply from another server means that the URL is wrong. */
-function isOutage(error: unknown): error is HaloError {
+export function isOutage(error: unknown): error is HaloError {
   if (error instanceof HaloBatchError) return isOutage(error.cause);
   return OUTAGES.some((family) => error instanceof family && error.slug !== "malformed-reply");
 }

@@ -70,6 +70,7 @@ test.each<[string, Write]>([
 
 test.each<[string, Write, string?]>([
   ["unstorage", (halo) => unstorage({ halo }).setItem("k", "v")],
+  ["unstorage's setItems", (halo) => unstorage({ halo }).setItems([{ key: "k", value: "v" }])],
   ["OpenNext's delete", (halo) => next(halo).delete("k")],
   ["OpenNext's tag cache", (halo) => haloTagCache({ halo: () => halo }).writeTags(["t", { tag: "u", stale: 1 }])],
   ["Astro", (halo) => haloSessionDriver({ halo })().setItem("k", "v")],

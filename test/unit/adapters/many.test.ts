@@ -1,0 +1,117 @@
+// The adapters' writes of many values: one batch, in which each value has the effect and the result of a single write.
+
+import { afterEach, expect, test, vi } from "vitest";
+import { KeyvHalo } from "../../../client/adapters/keyv.ts";
+import unstorage from "../../../client/adapters/unstorage.ts";
+import { type ClientOptions, HaloFullError } from "../../../client/index.ts";
+import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { pass, timed } from "../../support/fake-time.ts";
+import { clientOf } from "../client/connect.ts";
+import { TestEdge } from "../client/test-edge.ts";
+
+afterEach(() => void vi.useRealTimers());
+
+const BATCH = "POST /v1/batch";
+const FULL = { status: 507, problem: "storage-full" };
+const DOWN = { status: 503, problem: "unavailable" };
+const THROWS = { onUnavailable: "throw" } as const;
+const KEYS = ["a", "b", "c"];
+const entriesOf = (value: string, keys = KEYS) => keys.map((key) => ({ key, value }));
+
+/** All of KEYS have the value "old". */
+async function setUp(options: ClientOptions = {}) {
+  const edge = new TestEdge();
+  const onError = vi.fn();
+  const halo = clientOf(edge, { onError, ...options });
+  const keyv = new KeyvHalo(halo);
+  await keyv.setMany(entriesOf("old"));
+  edge.seen.length = 0;
+  return { edge, halo, keyv, onError, stored: () => Promise.all(KEYS.map((key) => edge.text(key))) };
+}
+
+test("setMany, setItems and deleteMany of 1,000 values each take one request, and of no values none", async () => {
+  const { edge, halo, keyv } = await setUp();
+  const keys = Array.from({ length: 1_000 }, (_, at) => (at % 100 === 0 ? "long".repeat(300) : "k") + at);
+  expect(await keyv.setMany([])).toEqual([]);
+  expect(await keyv.setMany(entriesOf("1", keys))).toEqual(keys.map(() => true));
+  await unstorage({ halo }).setItems(entriesOf("2", keys));
+  expect(edge.requests).toEqual([BATCH, BATCH]);
+  expect(await Promise.all([keyv.get(keys[0] as string), keyv.get("k1")])).toEqual(["2", "2"]);
+  edge.seen.length = 0;
+  expect(await keyv.deleteMany(keys)).toBe(true);
+  expect([edge.requests, await edge.direct.count()]).toEqual([[BATCH], KEYS.length]);
+});
+
+test("only a value with more bytes than a batch takes is sent by itself, and it is evictable too", async () => {
+  const { edge, keyv } = await setUp();
+  const values = ["x".repeat(VALUE_BYTES_MAX), "é".repeat(VALUE_BYTES_MAX / 2 + 1), "x".repeat(VALUE_BYTES_MAX)];
+  // The value of a hashed key begins with its name.
+  const keys = ["a", "b", "long".repeat(300)];
+  expect(await keyv.setMany(keys.map((key, at) => ({ key, value: values[at] as string })))).toEqual([true, true, true]);
+  expect(edge.seen.map(({ method }) => method).sort()).toEqual(["POST", "PUT", "PUT"]);
+  for (const [at, key] of keys.entries()) expect((await keyv.get(key)) === values[at]).toBe(true);
+  expect((await edge.direct.scanPage()).items.map(({ evictable }) => evictable)).toEqual([true, true, true, true]);
+});
+
+test("a value without a lifetime of its own gets the client's", async () => {
+  const { edge, keyv } = await setUp({ ttlMs: 90_000 });
+  await keyv.setMany([
+    { key: "a", value: "v", ttl: 30_000 },
+    { key: "b", value: "v" },
+    { key: "c", value: "v", ttl: -1 },
+  ]);
+  const heads = await Promise.all(KEYS.map((key) => edge.direct.head(key)));
+  expect(heads.map((head) => head?.lifetimeMs)).toEqual([30_000, 90_000, undefined]);
+});
+
+test("a cache deletes the earlier value of a refused key only, and reports the refusal", async () => {
+  const { edge, keyv, onError, stored } = await setUp();
+  edge.itemFailures.set("b", [FULL]);
+  expect(await keyv.setMany(entriesOf("new"))).toEqual([true, false, true]);
+  expect(await stored()).toEqual(["new", undefined, "new"]);
+  expect(onError.mock.calls).toEqual([[expect.any(HaloFullError)]]);
+});
+
+test("a cache deletes all earlier values in one request if the whole batch is refused", async () => {
+  const { edge, keyv, stored } = await setUp();
+  edge.failNext({ status: 507, slug: "storage-full" });
+  expect(await keyv.setMany(entriesOf("new"))).toEqual([false, false, false]);
+  expect(edge.requests).toEqual([BATCH, BATCH]);
+  expect(await stored()).toEqual([undefined, undefined, undefined]);
+});
+
+test("a store keeps the earlier value of a refused key, and rejects with that key's error", async () => {
+  const { edge, keyv, stored } = await setUp(THROWS);
+  edge.itemFailures.set("b", [FULL]);
+  await expect(keyv.setMany(entriesOf("new"))).rejects.toBeInstanceOf(HaloFullError);
+  expect(await stored()).toEqual(["new", "old", "new"]);
+});
+
+test("a cache rejects with an error of its caller, even if an earlier key has found no space", async () => {
+  const { edge, keyv, stored } = await setUp();
+  edge.itemFailures.set("a", [FULL]).set("b", [{ status: 403, problem: "forbidden" }]);
+  await expect(keyv.setMany(entriesOf("new"))).rejects.toMatchObject({ slug: "forbidden" });
+  expect(await stored()).toEqual([undefined, "old", "new"]);
+});
+
+test("race: a cache sends only the keys of a shard that is down again, so it does not undo a later delete", async () => {
+  vi.useFakeTimers();
+  const { edge, keyv, stored } = await setUp();
+  edge.itemFailures.set("a", [FULL]).set("b", [DOWN, DOWN]);
+  expect(await timed(keyv.setMany(entriesOf("new")))).toEqual({ result: [false, false, true], ms: 0 });
+  await edge.direct.delete("c");
+  await pass(10_000);
+  const keysOf = ({ body }: { body: Uint8Array }) =>
+    JSON.parse(new TextDecoder().decode(body)).operations.map(({ op, key }: Record<string, string>) => `${op} ${key}`);
+  expect(edge.seen.map(keysOf).slice(0, 3)).toEqual([["set a", "set b", "set c"], ["delete a"], ["set b"]]);
+  expect((await stored())[2]).toBeUndefined();
+});
+
+test("a cache stores the key of a shard that was down in the background", async () => {
+  vi.useFakeTimers();
+  const { edge, keyv, stored } = await setUp();
+  edge.itemFailures.set("b", [DOWN]);
+  expect((await timed(keyv.setMany(entriesOf("new")))).result).toEqual([true, false, true]);
+  await pass(10_000);
+  expect(await stored()).toEqual(["new", "new", "new"]);
+});
