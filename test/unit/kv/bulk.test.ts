@@ -168,6 +168,60 @@ test("an export leaves out keys that KV would refuse, and replaces a file only i
   expect([JSON.parse(await readFile(file, "utf8")), await readdir(directory)]).toEqual([[], ["sessions.json"]]);
 });
 
+/** Records the method of each write, and how many are open. `refuses` gets the number of the write. */
+function recordWrites(refuses: (at: number) => boolean = () => false) {
+  const send = fetch;
+  const seen = { writes: [] as string[], open: 0, openMax: 0 };
+  vi.stubGlobal("fetch", async (url: string, init: RequestInit) => {
+    if (init.method === "GET") return await send(url, init);
+    const at = seen.writes.push(init.method ?? "") - 1;
+    seen.openMax = Math.max(seen.openMax, ++seen.open);
+    try {
+      if (refuses(at)) return Response.json({ type: "/problems/storage-full", detail: "no space" }, { status: 507 });
+      return await send(url, init);
+    } finally {
+      seen.open--;
+    }
+  });
+  return seen;
+}
+const itemsOf = (count: number, bytes: number) =>
+  Array.from({ length: count }, (_, at) => ({ key: `k${at}`, value: String(at).padEnd(bytes, "x") }));
+
+test.each([
+  [250, 10, ["POST", "POST", "POST"]],
+  [26, 10_000, ["POST", "POST"]],
+  [4, 65_536, ["POST", "POST"]],
+  [3, 65_537, ["PUT", "PUT", "PUT"]],
+])("an import of %i values of %i bytes fills its requests", async (count, bytes, writes) => {
+  const { load, kv } = await setUp();
+  const seen = recordWrites();
+  const items = itemsOf(count, bytes);
+  expect((await load(items)).stdout).toContain(`${count} stored, 0 skipped`);
+  expect(seen.writes).toEqual(writes);
+  expect(await Promise.all(items.map(({ key }) => kv.get(key)))).toEqual(items.map(({ value }) => value));
+  expect((await load(items)).stdout).toContain(`0 stored, ${count} skipped`);
+});
+
+test.each([
+  [30, 70_000, 8],
+  [3, 2_200_000, 1],
+])("an import of %i values of %i bytes has at most %i requests in flight", async (count, bytes, most) => {
+  const { load } = await setUp();
+  const seen = recordWrites();
+  expect((await load(itemsOf(count, bytes))).stdout).toContain(`${count} stored`);
+  expect(seen.openMax).toBeLessThanOrEqual(most);
+});
+
+test("an import stops after a refusal, and ends only when its other requests have ended", async () => {
+  const { load, kv } = await setUp();
+  const seen = recordWrites((at) => at === 1);
+  expect((await load(itemsOf(40, 70_000))).stderr).toContain("the import is incomplete");
+  expect(seen.open).toBe(0);
+  expect(seen.writes.length).toBeLessThan(20);
+  expect((await kv.list()).keys).toHaveLength(seen.writes.length - 1);
+});
+
 test("an import that is refused after its first keys says that it is incomplete", async () => {
   const { load, kv } = await setUp();
   const send = fetch;
@@ -177,6 +231,7 @@ test("an import that is refused after its first keys says that it is incomplete"
   );
   const { stderr } = await load([
     { key: "small", value: "v" },
+    { key: "in the same batch", value: "v" },
     { key: "large", value: "x".repeat(1_100_000) },
   ]);
   expect(await kv.get("small")).toBe("v");
