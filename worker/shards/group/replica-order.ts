@@ -5,7 +5,7 @@ import { type BalancePolicy, Balancers } from "../../../routing/balancing/balanc
 import type { LoadBalancer } from "../../../routing/balancing/load-balancer.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import type { Settings } from "../../../settings/read.ts";
-import type { GroupMember } from "./group-member.ts";
+import { type GroupMember, SHORT_QUEUE_MS } from "./group-member.ts";
 import type { ShardGroup } from "./shard-group.ts";
 
 export interface BalancePolicies {
@@ -58,7 +58,8 @@ export class ReplicaOrder {
   /**
    * Returns all replicas for a read below `strong`: the read replica of this region, then the voters in the order of
    * the policy, then those whose circuit breaker is open. Writes and strong reads need the leader. So unless the policy
-   * puts the leader first, it comes after the other healthy voters.
+   * puts the leader first, it comes after the other healthy voters. Healthy replicas with a queue follow those
+   * without one, in the order of their queues. Otherwise the nearest one would saturate while the others have capacity.
    */
   anyReplica({ members, leader, near }: ShardGroup, nowMs: number, policy?: BalancePolicy): readonly GroupMember[] {
     // The policy sees only healthy replicas. Otherwise all turns of an unhealthy one would go to the one after it.
@@ -69,7 +70,10 @@ export class ReplicaOrder {
     const voters = isLeaderMoved
       ? [...ordered.filter((member) => member !== leader), leader, ...unhealthy.filter((member) => member !== leader)]
       : [...ordered, ...unhealthy];
-    return near?.isUsable(nowMs) === true ? [near.member, ...voters] : voters;
+    const queueOf = (member: GroupMember) =>
+      unhealthy.includes(member) ? Number.MAX_VALUE : Math.max(SHORT_QUEUE_MS, member.queueMs(nowMs));
+    const all = near?.isUsable(nowMs) === true ? [near.member, ...voters] : voters;
+    return all.sort((one, other) => queueOf(one) - queueOf(other));
   }
 
   /** Forgets everything about replicas that are not in `names`. */
