@@ -920,6 +920,23 @@ describe("a quorum read of a write whose commit the voters do not know", () => {
   });
 });
 
+it("quorum reads that prove nothing leave time for the call to a slow leader", async () => {
+  const { client, port, clock } = setUp();
+  const late = <Reply>(ms: number, reply: Reply) => new Promise<Reply>((done) => clock.after(ms, () => done(reply)));
+  const state = { status: "ok", term: 1, last: { term: 1, index: 8 }, askLeaderMs: 0 } as const;
+  // The leader's round trip takes 2.1 s. Without a lease, it needs a further 1.2 s to confirm a read with its followers.
+  const quorumRead: ReplicaPort["quorumRead"] = ({ replica }) =>
+    replica === 0
+      ? late(2_100, { ...state, role: "leader", member: "0" } as const)
+      : late(100, { ...state, role: "follower", member: String(replica) } as const);
+  Object.assign(port, { quorumRead });
+  port.onRead = ({ replica }) =>
+    replica === 0 ? late(3_300, readOk(from(0))) : { status: "not_leader", leader: 0, term: 1 };
+  const statuses = [];
+  while (statuses.length < 5) statuses.push((await clock.until(client.read(STRONG))).status);
+  expect(statuses).toEqual(Array(5).fill("ok"));
+});
+
 it("the result of a quorum read says that its replica was busy, so that a late one keeps the mark of its key", async () => {
   const { client, port, clock } = setUp();
   const result = { items: [{ kind: "entry" }], isPending: false, voters: ["0", "1", "2"], clockMs: 0 } as const;
