@@ -36,7 +36,7 @@ async function measure(name: PartName, options: Values<typeof OPTIONS>) {
     })),
   );
   const runs = [];
-  for (const { seed, queueMs } of part.scale === undefined ? all : all.slice(0, 1)) {
+  for (const { seed, queueMs } of part.runsOnce === true ? all.slice(0, 1) : all) {
     const timeline = await runSite({ ...part, seconds }, { seed, scale, queueMs });
     if (options.trace) console.log(traceOf(timeline));
     const run = { seed, queue_ms: queueMs, scale, ...figuresOf(timeline) };

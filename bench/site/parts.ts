@@ -35,8 +35,10 @@ export interface Part extends Scenario {
   readonly goals: readonly Goal[];
   /** What was tried for a missed target. */
   readonly tried?: string;
-  /** If set, the part runs only once, at this scale. */
+  /** Replaces the default scale. */
   readonly scale?: number;
+  /** Whether the part has only its first run. Default: false. */
+  readonly runsOnce?: boolean;
 }
 
 function worst(id: keyof Figures, title: string, most: number): Goal {
@@ -109,13 +111,27 @@ export const PARTS = {
   deploy_get: { ...DEPLOYED, title: "deployment, `get`" },
   deploy_get_many: { ...DEPLOYED, title: "deployment, `getMany`", through: "getMany" },
   deploy_get_or_set: { ...DEPLOYED, title: "deployment, `getOrSet`", through: "getOrSet" },
-  deploy_all_relays: { ...DEPLOYED, title: "deployment, `get`, at a scale of 8", scale: 8, relays: RELAYS },
+  deploy_all_relays: {
+    ...DEPLOYED,
+    title: "deployment, `get`, at a scale of 8",
+    scale: 8,
+    runsOnce: true,
+    relays: RELAYS,
+  },
   deploy_immediate: {
     ...VERSIONED,
     title: "deployment that restarts the objects at once",
     cause: (stage: Stage) => deploy(stage, 0),
+    goals: RECOVERS_SOON,
   },
-  deploy_purge: { ...VERSIONED, title: "the same, and then a hard purge of the page", cause: deployAndPurge },
+  deploy_purge: {
+    ...VERSIONED,
+    title: "the same, and then a hard purge of the page, at a scale of 16",
+    cause: deployAndPurge,
+    goals: RECOVERS_SOON,
+    // The result depends on how soon the page's keys count as hot. At a larger scale, that takes too many calls.
+    scale: 16,
+  },
   deploy_empty: {
     ...VERSIONED,
     title: "deployment with an empty Cache API",
