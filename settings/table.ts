@@ -167,7 +167,7 @@ export const SETTINGS = {
     kind: choice(BALANCE_POLICIES),
     default: DEFAULT_BALANCE_POLICY,
     reader: "edge",
-    help: "Default policy for choosing the replica that serves a weaker read.",
+    help: "Default policy for choosing the replica that serves a weaker read. A replica with a queue of over 100 ms comes last.",
   },
   HALO_REGION_WEIGHTS: {
     kind: regionWeights,
