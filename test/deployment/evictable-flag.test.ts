@@ -289,6 +289,7 @@ describe("a shard that is full of kept data", () => {
 
   const WRITES: readonly ((halo: Halo) => Promise<unknown>)[] = [
     (halo) => new KeyvHalo(halo).set("k", BODY),
+    (halo) => new KeyvHalo(halo).setMany(["k", "l"].map((key) => ({ key, value: BODY }))),
     (halo) => new HaloDriver({ halo }).set("k", BODY),
     (halo) => cachified(halo).set("k", { value: BODY, metadata: { createdTime: 0 } }),
     (halo) => unstorage({ halo, cache: true }).setItem("k", BODY),
