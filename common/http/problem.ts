@@ -44,6 +44,7 @@ export const PROBLEMS = {
   "not-a-number": { status: 409, title: "Value is not a valid number" },
   "out-of-range": { status: 409, title: "Counter out of range" },
   "fill-refused": { status: 409, title: "Fill lease no longer valid" },
+  "write-overtaken": { status: 409, title: "A later write of the batch came first" },
   "lock-held": { status: 409, title: "Lock already held" },
   "lock-lost": { status: 412, title: "Lock no longer held" },
   "transaction-failed": { status: 409, title: "Transaction operation failed" },

@@ -145,6 +145,11 @@ const STATE = {
     action:
       "Use the loaded value for this request only, as `getOrSet` does. If it happens often, ask for a longer fill lease with `leaseMs`.",
   },
+  "write-overtaken": {
+    meaning:
+      "A shard could not apply this write of a batch at first, and has then run a later write of the same key. This write was not applied, because the two would have changed places.",
+    action: "Do not repeat this write by itself. If the key still needs it, read the key, and send a new batch.",
+  },
   "lock-held": {
     meaning: "Another caller holds the lock, and its lease has not expired.",
     action: "Try again later, or let the client wait with `waitMs`. A lock whose holder has died ends with its lease.",
