@@ -3,6 +3,7 @@
 //   read, fill   The size is unknown, and mostly small. A result that does not fit is dropped at once, and read again
 //                when memory is reserved for it.
 //   batch, scan  Replicas get a limit for their values. If gets exceed it, they are read again with a larger one.
+//                Each shard gets a part of a batch's limit, so what fits only into the whole is sent again too.
 //   write        A write cannot be repeated, so it first reserves the most that it can return.
 //   part         A reply holds one part at a time.
 
@@ -121,21 +122,56 @@ async function batchWithin(
     const largest = Math.max(...answer.items.map(sizeOfItem)) + HEAD_BYTES_MAX;
     return { answer: { ...answer, items }, againBytes: Math.min(most, returning.length * largest) };
   });
-  if (first.againBytes === 0) return first.answer;
   // If the batch had writes, the repeated gets are strong reads, because they must see those writes.
-  const options: ShardCallOptions =
-    returning.length === operations.length ? requested : { ...requested, level: "strong" };
-  return withGets(first.answer, await send(returning, options, first.againBytes), operations);
+  const options: ShardCallOptions = operations.every(isGet) ? requested : { ...requested, level: "strong" };
+  let { answer } = first;
+  const repeat = async (isRepeated: readonly boolean[], replyBytesMax: number) => {
+    const sent = operations.filter((_, at) => isRepeated[at]);
+    answer = withRepeated(answer, await send(sent, options, replyBytesMax), isRepeated);
+  };
+  if (first.againBytes > 0) await repeat(operations.map(isGet), first.againBytes);
+  // If the missing values fit together, then those of at least one shard fit into its part. So each round gains some.
+  for (let missedBefore = Number.POSITIVE_INFINITY; ; ) {
+    const missed = answer.items.map(missedBytesOf).filter((bytes) => bytes !== undefined);
+    if (missed.length === 0 || missed.length >= missedBefore) return answer;
+    const spareBytes = most - sum(answer.items, bytesOfItem);
+    if (sum(missed, (bytes) => bytes) > spareBytes) return answer;
+    missedBefore = missed.length;
+    const isRepeated = missedWithFollowers(operations, answer.items);
+    const values = operations.filter((operation, at) => isRepeated[at] && returnsValues(operation)).length;
+    await repeat(isRepeated, Math.min(spareBytes, values * (Math.max(...missed) + HEAD_BYTES_MAX)));
+  }
 }
 
-/** Replaces the results of the gets in `first` by those of `gets`. */
-function withGets(first: BatchAnswer, gets: BatchAnswer, operations: readonly BatchOperation[]): BatchAnswer {
+function isGet({ kind }: BatchOperation): boolean {
+  return kind === "get";
+}
+
+/** Returns the bytes that the reply had no space for. Undefined: nothing is missing that a batch could return. */
+function missedBytesOf(item: BatchItem | FinalRefusal): number | undefined {
+  const size = "kind" in item && (item.kind === "left_out" || item.kind === "not_done") ? item.size : undefined;
+  return size !== undefined && size <= VALUE_BYTES_MAX ? size : undefined;
+}
+
+/** Marks the operations that the reply had no space for, and those that come after such a write of their key. */
+function missedWithFollowers(operations: readonly BatchOperation[], items: BatchAnswer["items"]): readonly boolean[] {
+  const postponedKeys = new Set<string>();
+  return operations.map((operation, at) => {
+    const item = items[at];
+    const isMissed = item !== undefined && missedBytesOf(item) !== undefined;
+    if (isMissed && !isGet(operation)) postponedKeys.add(operation.key);
+    return isMissed || postponedKeys.has(operation.key);
+  });
+}
+
+/** Replaces the results of the repeated operations in `first` by those of `again`. */
+function withRepeated(first: BatchAnswer, again: BatchAnswer, isRepeated: readonly boolean[]): BatchAnswer {
   let next = 0;
   return {
-    items: first.items.map((item, at) => (operations[at]?.kind === "get" ? (gets.items[next++] ?? item) : item)),
-    from: [...first.from, ...gets.from],
-    level: weakest([first.level, gets.level].filter((level) => level !== undefined)),
-    clockMs: Math.max(first.clockMs, gets.clockMs),
+    items: first.items.map((item, at) => (isRepeated[at] ? (again.items[next++] ?? item) : item)),
+    from: [...first.from, ...again.from],
+    level: weakest([first.level, again.level].filter((level) => level !== undefined)),
+    clockMs: Math.max(first.clockMs, again.clockMs),
   };
 }
 
