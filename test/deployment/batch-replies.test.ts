@@ -106,7 +106,7 @@ test("a batch with too many operations or JSON members names the limit", () =>
     const gets = (count: number) => keysOf(count).map((key) => ({ op: "get", key }));
     expect((await post(cluster, gets(1_000))).results).toHaveLength(1_000);
     expect((await post(cluster, gets(1_001))).detail).toContain("a batch has at most 1000 operations");
-    expect((await post(cluster, gets(30_000))).detail).toContain("more than 100000 JSON members; send fewer items");
+    expect((await post(cluster, gets(30_000))).detail).toContain("more than 100000 members; send fewer items");
     const set = { op: "set", key: "k", value: { json: Array(100_000).fill(0) } };
-    expect((await post(cluster, [set])).detail).toContain("more than 100000 JSON members");
+    expect((await post(cluster, [set])).detail).toContain("more than 100000 members");
   }));

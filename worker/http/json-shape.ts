@@ -48,7 +48,7 @@ export function shapeOfJson(text: Uint8Array, membersMax = JSON_MEMBERS_MAX): Js
     else if (byte === COMMA || byte === COLON || byte === OPEN_ARRAY || byte === OPEN_OBJECT) {
       members++;
       if (members > membersMax)
-        return `has more than ${membersMax} JSON members; send fewer items, or large JSON values as text`;
+        return `has more than ${membersMax} members; send fewer items, or large JSON values as text`;
       if (byte === OPEN_ARRAY || byte === OPEN_OBJECT) depth++;
       if (depth > JSON_DEPTH_MAX) return `is nested more than ${JSON_DEPTH_MAX} levels deep`;
       // Looks for a number only where a member begins, so that `membersMax` also limits this work.
