@@ -16,6 +16,7 @@ import { set } from "./calm/writes.ts";
 import { HOUR_MS } from "./checkers/convergence.ts";
 import { Storm } from "./faults/storm.ts";
 import { INTERLUDES } from "./interludes.ts";
+import { orderProblem, type Write } from "./workloads/batches.ts";
 import { mayApply } from "./workloads/caches.ts";
 import { hasLateLoad } from "./workloads/response-rules.ts";
 import { World } from "./world.ts";
@@ -243,3 +244,21 @@ test.runIf(IS_FULL_EFFORT)("idle days are cut short only while a voter repeats a
     expect(world.violations).toEqual([]);
   }),
 );
+
+test.each([
+  { batch: "append ok, set ok, append ok", marks: [1, 2], problem: undefined },
+  { batch: "append ok, delete unknown, append ok", marks: [0, 2], problem: undefined },
+  { batch: "append ok, delete unknown, append ok", marks: [2], problem: undefined },
+  { batch: "append ok, append ok", marks: [1, 0], problem: "writes took effect out of order" },
+  { batch: "append refused, append ok", marks: [0, 1], problem: "a refused write took effect" },
+  { batch: "set ok, delete ok", marks: [0], problem: "a write outlasts a later set or delete" },
+  { batch: "delete ok, set ok", marks: [], problem: "a write is missing" },
+])("the batch $batch leaves the writes $marks: $problem", ({ batch, marks, problem }) => {
+  const writes = batch.split(", ").map((write) => write.split(" "));
+  expect(
+    orderProblem(
+      writes.map(([op, outcome]) => ({ op, outcome }) as Write),
+      marks,
+    ),
+  ).toBe(problem);
+});

@@ -54,6 +54,7 @@ export const RULES = [
   "a lock has one holder",
   "a free lock is not refused",
   "a KV read has one allowed result",
+  "a batch keeps the order of a key",
   "a kept value stays",
   "a kept value stays while its namespace evicts",
   "only kept data refuses a write",

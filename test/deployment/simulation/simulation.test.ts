@@ -64,6 +64,13 @@ test.for(
   expect(judged["a lock call survives a failover"] + judged["a KV call survives a failover"]).toBeGreaterThan(0);
 });
 
+test.runIf(IS_FULL_EFFORT)("a batch keeps the order of a key at a new leader", async () => {
+  const options = { workloads: ["batches"] };
+  const report = await simulateDeployment(1, options);
+  expect(report.failures.length, failureText(report, options)).toBe(0);
+  expect(report.counts["batch at a new leader"]).toBeGreaterThan(0);
+});
+
 test.runIf(IS_FULL_EFFORT)("a seed has the same trace in a new process as after other runs", async () => {
   const { traceHash } = await simulateDeployment(1);
   const main = fileURLToPath(new URL("main.ts", import.meta.url));

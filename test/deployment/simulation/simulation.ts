@@ -34,6 +34,8 @@ const VISITS = 170;
 const TRICKLE_VISITS = 10;
 /** In this share of the runs, the workload `erasure` joins two drawn workloads, or replaces three. */
 const ERASURE_SHARE = 0.5;
+/** In this share of the runs with one drawn workload, the workload `batches` joins it. */
+const BATCHES_SHARE = 0.4;
 
 export interface RunOptions {
   /** Replaces the drawn workloads. */
@@ -103,11 +105,12 @@ function planRun(world: World, options: RunOptions) {
 }
 
 function drawWorkloads(random: SeededRandom): readonly string[] {
-  const others = Object.keys(WORKLOADS).filter((name) => name !== "erasure");
+  const others = Object.keys(WORKLOADS).filter((name) => name !== "erasure" && name !== "batches");
   const drawn = random.shuffled(others).slice(0, 1 + random.below(3));
   // A small storage budget would refuse the writes of other workloads, and drifting clocks would break their rules.
   if (drawn[0] === "capacity" || drawn[0] === "hits") return [drawn[0]];
-  if (drawn.length === 1 || !random.fork("has erasure").chance(ERASURE_SHARE)) return drawn;
+  if (drawn.length === 1) return random.fork("has batches").chance(BATCHES_SHARE) ? [...drawn, "batches"] : drawn;
+  if (!random.fork("has erasure").chance(ERASURE_SHARE)) return drawn;
   return drawn.length === 2 ? [...drawn, "erasure"] : ["erasure"];
 }
 

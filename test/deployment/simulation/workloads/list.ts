@@ -2,6 +2,7 @@
 
 import { access } from "./access.ts";
 import { backups } from "./backups.ts";
+import { batches } from "./batches.ts";
 import { capacity } from "./capacity.ts";
 import { Erasure } from "./erasure.ts";
 import { hits } from "./hits.ts";
@@ -35,5 +36,6 @@ export const WORKLOADS: Readonly<Record<string, WorkloadFactory>> = {
   transactions,
   capacity,
   hits,
+  batches,
   erasure: (world, _, isAlone) => new Erasure(world, isAlone),
 };
