@@ -2,10 +2,11 @@
 // them, or one fails. conditions.test.ts and interleavings.test.ts cover the writes of a migration.
 
 import { describe, expect, test } from "vitest";
+import { Halo } from "../../../client/index.ts";
 import { haloKV, kvMigrationStatus } from "../../../client/kv/index.ts";
 import { INLINE_BYTES_MAX, KVStore } from "../../../client/kv/store.ts";
 import { readStreamEntry } from "../../../client/kv/value-stream.ts";
-import { readBytes } from "../../../client/wire/transport.ts";
+import { type HaloRequest, readBytes } from "../../../client/wire/transport.ts";
 import { MemoryBudget } from "../../../common/memory-budget.ts";
 import { twoClients } from "../client/two-clients.ts";
 import { createWorld, now } from "./world.ts";
@@ -79,9 +80,14 @@ describe("the read of a large entry for a migration", () => {
 });
 
 test("a listing rejects if its second request fails, instead of calling its page the last", async () => {
-  const { halo, other, script } = twoClients();
-  await other.namespace("kv").setMany(Array.from({ length: 1_001 }, (_, at) => [`k${at}`, 1]));
-  script.allow("GET /v1/scan").refuse("GET /v1/scan");
+  const { other } = twoClients();
+  for (const key of ["a", "b"]) await haloKV(other).put(key, "1");
+  // The first page of the scan is short, as it is after many removed keys.
+  const request = async (sent: HaloRequest) => {
+    if (sent.path.includes("cursor=")) throw new Error("the connection is lost");
+    return await other.binding.request({ ...sent, path: sent.path.replace("limit=1000", "limit=1") });
+  };
+  const halo = new Halo({ binding: { request }, retry: { attemptsMax: 1 } });
   await expect(haloKV(halo).list()).rejects.toThrow("KV GET failed: 503");
 });
 
