@@ -6,8 +6,9 @@
 //
 // Invariant: a body stays readable for as long as its caller holds it, and fails if it ends before its length.
 
+import { LARGE_VALUE_BYTES_MAX, PART_BYTES_MAX } from "../../common/keys/limits.ts";
 import { HaloNetworkError, numberOf } from "./errors.ts";
-import type { ByteStream, HaloResponse } from "./transport.ts";
+import { type ByteStream, type Bytes, type HaloResponse, readBytes } from "./transport.ts";
 
 /**
  * Whether the runtime is workerd, which never cancels a body by itself, and cannot cancel one outside its request. Its
@@ -81,6 +82,37 @@ export function heldBody(body: ByteStream, length?: number, errorOf = (cause: un
     dropped.register(source, new WeakRef(reader));
   }
   return new ReadableStream(source);
+}
+
+/**
+ * Reads the whole body of a reply. In workerd, it reads a value in parts into one buffer of the stated length. That
+ * saves a third of the read's CPU time, because `readBytes` keeps every chunk and then joins them.
+ */
+export async function readReply({ body, headers }: HaloResponse): Promise<Bytes> {
+  const length = isWorkerd() && body instanceof ReadableStream ? (lengthIn(headers) ?? 0) : 0;
+  const reader = length > PART_BYTES_MAX && length <= LARGE_VALUE_BYTES_MAX && byobReaderOf(body as ByteStream);
+  if (!reader) return await readBytes(body);
+  const { value } = await reader.read(new Uint8Array(length), { min: length });
+  // Reads the end too, because the edge holds memory for a reply until then.
+  const { done } = await reader.read(new Uint8Array(1));
+  if (done && value?.length === length) return value;
+  await reader.cancel();
+  throw new Error(`expected ${length} bytes, got ${done ? (value?.length ?? 0) : "more"}`);
+}
+
+/** The DOM's types lack the option `min`, with which a read waits for that many bytes or for the end. */
+interface ByobReader {
+  read(into: Bytes, options?: { min: number }): Promise<{ done: boolean; value?: Bytes | undefined }>;
+  cancel(): Promise<void>;
+}
+
+/** Returns undefined unless `body` is a byte stream. A custom `fetch` or binding may return any stream. */
+function byobReaderOf(body: ByteStream): ByobReader | undefined {
+  try {
+    return body.getReader({ mode: "byob" });
+  } catch {
+    return undefined;
+  }
 }
 
 /** Converts a chunk to bytes. A handler's own stream may contain any kind of chunk that its server can send. */

@@ -32,6 +32,13 @@ describe.each([
     expect((await (env as unknown as { R2: R2Bucket }).R2.put(key, stream ?? null))?.size).toBe(size);
   });
 
+  test("reads a value in parts whole", async () => {
+    const value = Uint8Array.from({ length: 2_500_001 }, (_, at) => at % 251);
+    await halo.set(`${prefix}parts`, value, bytes);
+    const found = await halo.get(`${prefix}parts`, bytes);
+    expect([found?.buffer.byteLength, found?.every((byte, at) => byte === value[at])]).toEqual([value.length, true]);
+  });
+
   test("shares no bytes with its caller", async () => {
     const key = `${prefix}copied`;
     const body = Uint8Array.of(1);
