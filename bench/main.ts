@@ -32,12 +32,11 @@ const COMMANDS = new Map<string, readonly [summary: string, load: () => Promise<
   ],
   ["cpu", ["CPU time in a user's Worker", async () => (await import("./cpu/main.ts")).cpu]],
   ["rows", ["rows and calls of every command", async () => (await import("./rows/main.ts")).rows]],
-  ["storage", ["a million keys, eviction and hibernation", async () => (await import("./storage/main.ts")).storage]],
+  ["features", ["cost of each feature, at two sizes", async () => (await import("./features/main.ts")).features]],
   [
     "compaction",
     ["rows and latency of periodic compaction", async () => (await import("./compaction/main.ts")).compaction],
   ],
-  ["listing", ["cost of scans, and time of resharding", async () => (await import("./listing/main.ts")).listing]],
   [
     "peers",
     ["Halo beside a plain Durable Object, etcd and others", async () => (await import("./peers/main.ts")).peers],
@@ -50,7 +49,6 @@ const COMMANDS = new Map<string, readonly [summary: string, load: () => Promise<
     ],
   ],
   ["cluster", ["a killed process in workerd's cluster mode", async () => (await import("./cluster/main.ts")).cluster]],
-  ["backup", ["memory of a large export and import", async () => (await import("./backup/main.ts")).backup]],
   ["guard", ["work per request, against recorded counts", async () => (await import("./guard/main.ts")).guard]],
 ]);
 

@@ -3,14 +3,14 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdtempSync, writeFileSync } from "node:fs";
 import { Agent, get } from "node:http";
 import { createRequire } from "node:module";
 import path from "node:path";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
-import { setTimeout as sleep } from "node:timers/promises";
 import { readWorkerConfig } from "../../tools/local/worker-config.ts";
+import { mainThreadCpuMs } from "../harness/processes.ts";
 
 const TIMEOUT_MS = 60_000;
 /** Drops idle connections after two seconds, before workerd closes them after five. */
@@ -108,12 +108,7 @@ async function start(subject: Subject, main: string, isolates: number, objects?:
 }
 
 function meterOf(pid: number | undefined, ports: readonly number[]): Pick<Workerd, "cpuMs" | "costMs"> {
-  const read = (file: string) => readFileSync(`/proc/${pid}/task/${pid}/${file}`, "latin1");
-  async function cpuMs(): Promise<number> {
-    // Waits until the thread is idle, because the kernel's figure lags behind until then.
-    while (/\) [RD] /.test(read("stat"))) await sleep(2);
-    return Number.parseInt(read("schedstat"), 10) / 1e6;
-  }
+  const cpuMs = () => mainThreadCpuMs(pid);
   async function costMs(target: string, requests = 1, isolate = 0): Promise<number> {
     const beforeMs = await cpuMs();
     for (let sent = 0; sent < requests; sent++) {

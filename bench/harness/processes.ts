@@ -2,6 +2,7 @@
 // second. All functions throw if a process has ended.
 
 import { readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 import { sum } from "./statistics.ts";
 
 /** Unit of the times in /proc/<pid>/stat (USER_HZ). It is 100 on every common machine. */
@@ -14,6 +15,14 @@ const SYSTEM_TIME_FIELD = 12;
 /** User and system time that the processes have used so far. */
 export function cpuSecondsOf(pids: readonly number[]): number {
   return sum(pids.map((pid) => cpuSecondsFrom(readFileSync(`/proc/${pid}/stat`, "latin1"))));
+}
+
+/** The CPU time of a process's main thread, which is exact to well under a millisecond. */
+export async function mainThreadCpuMs(pid: number | undefined): Promise<number> {
+  const read = (file: string) => readFileSync(`/proc/${pid}/task/${pid}/${file}`, "latin1");
+  // Waits until the thread is idle, because the kernel's figure lags behind until then.
+  while (/\) [RD] /.test(read("stat"))) await sleep(2);
+  return Number.parseInt(read("schedstat"), 10) / 1e6;
 }
 
 export function cpuSecondsFrom(stat: string): number {

@@ -32,7 +32,7 @@ import { PARTS_IN_FLIGHT_MAX, SnapshotReceiver } from "./snapshot-stream.ts";
 
 /**
  * How often a change is written while a replica grows to a million values: once by its checkpoint, and then by merges.
- * `npm run bench -- storage` counts the rows of such a load.
+ * `npm run bench -- features --only million` counts the rows of such a load.
  */
 export const WRITES_PER_CHANGE = 4;
 /** Estimated size of a stored change, without its key and value. */

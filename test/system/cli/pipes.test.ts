@@ -6,8 +6,8 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
-import { startStandIn } from "../../../bench/backup/stand-in.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
+import { startStandIn } from "../../support/backup-stand-in.ts";
 
 /** The export has about 1,172 KiB, so this limit takes effect within its last segment. */
 const FULL_DISK = "ulimit -f 1100";

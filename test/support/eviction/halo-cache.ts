@@ -1,14 +1,14 @@
 // Halo's eviction as a cache of fixed capacity: the production code over a table in memory. As in a replica,
 // checkpoints write rows to the table. A checkpoint covers the same share of the capacity as in production.
 
-import { EVICTION_START_SHARE, EVICTION_STOP_SHARE } from "../../common/keys/budget.ts";
-import { compareKeys } from "../../common/keys/keyspace.ts";
-import { EvictionScan } from "../../durable/store/eviction/eviction-scan.ts";
-import { EvictionPolicy } from "../../durable/store/eviction/policy.ts";
-import type { CheckpointReader, Entry, EntryHead, RowPosition } from "../../durable/store/model/entry.ts";
-import { accountedBytes } from "../../durable/store/model/sizes.ts";
-import { EMPTY_STORE_STATE, Store } from "../../durable/store/store.ts";
-import { slotOf } from "../../routing/slots.ts";
+import { EVICTION_START_SHARE, EVICTION_STOP_SHARE } from "../../../common/keys/budget.ts";
+import { compareKeys } from "../../../common/keys/keyspace.ts";
+import { EvictionScan } from "../../../durable/store/eviction/eviction-scan.ts";
+import { EvictionPolicy } from "../../../durable/store/eviction/policy.ts";
+import type { CheckpointReader, Entry, EntryHead, RowPosition } from "../../../durable/store/model/entry.ts";
+import { accountedBytes } from "../../../durable/store/model/sizes.ts";
+import { EMPTY_STORE_STATE, Store } from "../../../durable/store/store.ts";
+import { slotOf } from "../../../routing/slots.ts";
 
 /** Requests a key, and stores it if it is missing. Returns whether it was stored already. */
 export type Cache = (key: number) => boolean;

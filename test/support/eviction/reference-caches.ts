@@ -1,25 +1,7 @@
-// Compares the hit ratio of a full cache under Halo's eviction with LRU and with the optimum. It is deterministic.
+// Caches to compare Halo's eviction with: LRU, and the optimum.
 
 import { LRUCache } from "lru-cache";
-import { SeededRandom, zipf } from "../../tools/load/seeded-random.ts";
-import { type Finding, found } from "../harness/targets.ts";
-import { ZIPF_SKEW } from "../mixes/catalogue.ts";
-import { type Cache, haloCache } from "./halo-cache.ts";
-
-const KEYS = 100_000;
-const CAPACITY = 5_000;
-const REQUESTS = 300_000;
-
-/** Halo's hits divided by those of LRU. */
-export function hitsAgainstLru(): Finding {
-  const draw = zipf(KEYS, ZIPF_SKEW);
-  const random = new SeededRandom(1);
-  const keys = Uint32Array.from({ length: REQUESTS }, () => draw(random));
-  const percent = (cache: Cache) => (100 * keys.filter(cache).length) / REQUESTS;
-  const [halo, lru] = [percent(haloCache(KEYS, CAPACITY)), percent(lruCache(CAPACITY))];
-  const optimum = percent(optimalCache(keys, CAPACITY));
-  return found(halo / lru, `Halo ${halo.toFixed(1)} %, LRU ${lru.toFixed(1)} %, optimum ${optimum.toFixed(1)} %`);
-}
+import type { Cache } from "./halo-cache.ts";
 
 export function lruCache(capacity: number): Cache {
   const stored = new LRUCache<number, true>({ max: capacity });

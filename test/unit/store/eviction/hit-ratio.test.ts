@@ -1,9 +1,9 @@
-// The simulation of eviction with few requests: the caches that Halo is compared with match their names.
+// Compares the hit ratio of a full cache under Halo's eviction with LRU and with the optimum.
 
 import { expect, test } from "vitest";
-import { lruCache, optimalCache } from "../../../bench/storage/eviction.ts";
-import { haloCache } from "../../../bench/storage/halo-cache.ts";
-import { SeededRandom } from "../../../tools/load/seeded-random.ts";
+import { SeededRandom } from "../../../../tools/load/seeded-random.ts";
+import { haloCache } from "../../../support/eviction/halo-cache.ts";
+import { lruCache, optimalCache } from "../../../support/eviction/reference-caches.ts";
 
 test("LRU and the optimum match results that were computed by hand", () => {
   const requests = Uint32Array.from([1, 2, 1, 3, 1, 2]);
