@@ -62,6 +62,7 @@ export async function cpuTimes(
     const pid = workerdPid();
     const times = new Map<string, CpuTime[]>();
     for (const [name, job] of jobs) {
+      let requestMs = Number.POSITIVE_INFINITY;
       const stepMs = async (side: string, step: string, size: number, round: number) => {
         const beginMs = await mainThreadCpuMs(pid);
         if (job.isOutside && side === "halo" && step !== "seed") {
@@ -77,7 +78,8 @@ export async function cpuTimes(
         const { before, times = 1 } = side === "halo" ? job : job.peer;
         if (before !== undefined) await stepMs(side, "before", size, round);
         // Subtracts the request around the job, which a step that does not exist measures.
-        return ((await stepMs(side, "run", size, round)) - (await stepMs(side, "nothing", size, round))) / times;
+        requestMs = Math.min(requestMs, await stepMs(side, "nothing", size, round));
+        return ((await stepMs(side, "run", size, round)) - requestMs) / times;
       };
       const atSize = async (size: number): Promise<CpuTime> => {
         for (const side of ["halo", "peer"]) await stepMs(side, "seed", size, 0);

@@ -52,7 +52,8 @@ export interface Job extends Steps {
   readonly isOutside?: boolean;
 }
 
-const TIMES = 10;
+/** How often a round makes a short call. Those of the plain object would otherwise be lost in the noise. */
+const [TIMES, PLAIN_TIMES] = [10, 100];
 const PAGE = "https://shop.example.com/tents";
 
 const keysOf = (count: number, from = 0) => Array.from({ length: count }, (_, at) => `product:${from + at}`);
@@ -69,11 +70,11 @@ const has = async (count: number, found: Promise<readonly unknown[]>) =>
 const lengthOf = async (stream: unknown) => (await new Response(stream as Blob).arrayBuffer()).byteLength;
 
 /** Calls `call` for several keys, one after the other. */
-function inTurn(call: (stores: Stores, key: string, value: string) => Promise<unknown>): Steps {
+function inTurn(call: (stores: Stores, key: string, value: string) => Promise<unknown>, times = TIMES): Steps {
   const run: Step = async (stores, size, round) => {
-    for (const key of keysOf(TIMES)) check(Boolean(await call(stores, key, textOf(size, round))));
+    for (const key of keysOf(times)) check(Boolean(await call(stores, key, textOf(size, round))));
   };
-  return { run, times: TIMES };
+  return { run, times };
 }
 
 const fill =
@@ -91,8 +92,11 @@ const plainRead = (length?: number): Steps => ({
   run: ({ plain }, count) => has(count, plain.read(keysOf(count))),
 });
 const PLAIN_LIST: Steps = { ...plainRead(), run: ({ plain }, count) => has(count, plain.list()) };
-const PLAIN_SET = inTurn(({ plain }, key, value) => plain.write([[key, value]]).then(() => true));
-const PLAIN_GET = { ...inTurn(async ({ plain }, key) => (await plain.read([key]))[0]), seed: PLAIN_SET.run };
+const PLAIN_SET = inTurn(({ plain }, key, value) => plain.write([[key, value]]).then(() => true), PLAIN_TIMES);
+const PLAIN_GET = {
+  ...inTurn(async ({ plain }, key) => (await plain.read([key]))[0], PLAIN_TIMES),
+  seed: PLAIN_SET.run,
+};
 
 type Call = (halo: Halo, key: string, value: string) => Promise<unknown>;
 
@@ -124,7 +128,7 @@ function writesMany(name: string, call: (halo: Halo, pairs: Pair[]) => Promise<u
 
 function lists(name: string, call: (halo: Halo) => Promise<number>, matches?: number): Job {
   const run: Step = async ({ halo }, count) => check((await call(halo)) === (matches ?? count));
-  const peer = matches === undefined ? PLAIN_LIST : { ...plainRead(), run: PLAIN_GET.run, times: TIMES };
+  const peer = matches === undefined ? PLAIN_LIST : { ...PLAIN_GET, seed: plainRead().seed };
   return { title: `${name}, N keys`, size: 1_000, seed: fill(), run, peer };
 }
 
@@ -176,7 +180,8 @@ const coldKeys = (count: number, round: number) => keysOf(count, round * count);
 const COLD_KEYS = 10_000;
 const fillCold: Step = async (on) => {
   await fill(1_000)(on, COLD_KEYS, 0);
-  await on.pause(3_000);
+  // Waits until the checkpoints have ended, and the shard is quiet.
+  await on.pause(8_000);
 };
 const plainCold = { seed: (on: Stores) => (plainRead(1_000).seed as Step)(on, COLD_KEYS, 0) };
 const itemsOf = (pairs: readonly Pair[]) => pairs.map(([key, value]) => ({ key, value }));
@@ -255,9 +260,9 @@ export const JOBS: Readonly<Record<string, Job>> = {
     before: async (on, count, round) => {
       const pairs = pairsOf((2 * round + 2) * count, 500).slice(-2 * count);
       for (const half of [pairs.slice(0, count), pairs.slice(count)])
-        await on.pause(150).then(() => on.halo.setMany(half, text));
-      for (const ms of [150, 150]) await on.pause(ms).then(() => on.halo.get("absent"));
-      await on.pause(150);
+        await on.pause(300).then(() => on.halo.setMany(half, text));
+      for (const ms of [300, 300]) await on.pause(ms).then(() => on.halo.get("absent"));
+      await on.pause(300);
     },
     run: ({ halo }) => halo.get("absent"),
     peer: PLAIN_GET,
