@@ -70,9 +70,11 @@ export class ReplicaOrder {
     const voters = isLeaderMoved
       ? [...ordered.filter((member) => member !== leader), leader, ...unhealthy.filter((member) => member !== leader)]
       : [...ordered, ...unhealthy];
-    const queueOf = (member: GroupMember) =>
-      unhealthy.includes(member) ? Number.MAX_VALUE : Math.max(SHORT_QUEUE_MS, member.queueMs(nowMs));
     const all = near?.isUsable(nowMs) === true ? [near.member, ...voters] : voters;
+    if (all.every((member) => member.queueMs(nowMs) <= SHORT_QUEUE_MS)) return all;
+    // A replica that hangs sends no reply, so it never has a measured queue. Only pings probe it now.
+    const queueOf = (member: GroupMember) =>
+      member.breaker.state(nowMs) === "closed" ? Math.max(SHORT_QUEUE_MS, member.queueMs(nowMs)) : Number.MAX_VALUE;
     return all.sort((one, other) => queueOf(one) - queueOf(other));
   }
 

@@ -14,36 +14,40 @@ const BATCH = [
   { kind: "get", key: "a", slot: 0 },
   { kind: "get", key: "b", slot: 0 },
 ] as const;
+const LAGS = { status: "not_leader", leader: 0, term: 1 } as const;
 const READ_REPLICA = 108;
 /** The time that an edge without a region allows for travel. Only the rest of a round trip counts as a queue. */
 const TRAVEL_MS = 250;
 
 type Kind = "read" | "batch";
 /** How a replica answers: after `ms`, and marked as busy unless it says otherwise. */
-type Behaviour = { ms: number; isBusy?: boolean } | "hangs";
+type Behaviour = { ms: number; isBusy?: boolean; refuses?: true } | "hangs";
 
-function setUp(region?: Region) {
+function setUp(region?: Region, deadlineMs: number = times.deadlineMs) {
   const world = createWorld(buildTopology({ ...CLUSTER, regions: ["weur"] }));
   const { clock, port } = world;
   const health = { ping: () => new Promise<void>(() => {}), background() {} };
-  const client = createShardClient({ ...world, health, region: () => region });
+  const client = createShardClient({ ...world, health, region: () => region, options: { deadlineMs } });
   const replicas = new Map<number, Behaviour>();
   let calls: { replica: number; atMs: number }[] = [];
   const answer = <Reply>({ replica }: ReplicaAddress, reply: Reply) => {
     calls.push({ replica, atMs: clock.nowMs });
     const behaviour = replicas.get(replica) ?? { ms: 0, isBusy: false };
     if (behaviour === "hangs") return "silence" as const;
-    const marked = behaviour.isBusy === false ? reply : { ...reply, busyHeldMs: 0 };
+    const sent = behaviour.refuses ? (LAGS as Reply) : reply;
+    const marked = behaviour.isBusy === false ? sent : { ...sent, busyHeldMs: 0 };
     return new Promise<Reply>((resolve) => clock.after(behaviour.ms, () => resolve(marked)));
   };
   const served = ({ replica }: ReplicaAddress) =>
     ({ ...readOk(from(replica, "follower")), ...(region && { hasReadReplica: true }) }) as ReadReply & { status: "ok" };
   port.onRead = (address) => answer(address, served(address));
+  port.onPart = (address) => answer(address, { ...served(address), bytes: new Uint8Array(1) });
   port.onBatch = (address) => answer(address, { ...served(address), items: BATCH.map(() => ({ kind: "entry" })) });
 
   /** Sends one request, and returns its time, and the replicas that it has asked, with the time of each call. */
-  async function send(kind: Kind, balance: BalancePolicy = "nearest") {
-    const [options, startMs] = [{ level: "eventual", balance } as const, clock.nowMs];
+  async function send(kind: Kind, balance: BalancePolicy = "nearest", boundMs?: number) {
+    const level = boundMs === undefined ? "eventual" : "bounded";
+    const [options, startMs] = [{ level, boundMs, balance } as const, clock.nowMs];
     calls = [];
     const result = await clock.until<object>(
       kind === "batch" ? client.batch(BATCH, options) : client.read({ key: "k", slot: 0, ...options }),
@@ -68,7 +72,7 @@ function setUp(region?: Region) {
     return chosen;
   }
 
-  return { clock, replicas, send, measure, firstChoices };
+  return { client, clock, replicas, send, measure, firstChoices };
 }
 
 describe.each(["nearest", "round-robin", "weighted-round-robin", "p2c"] as const)("with the policy %s", (policy) => {
@@ -179,4 +183,50 @@ describe.each(["read", "batch"] as const)("a %s", (kind) => {
     replicas.set(1, "hangs");
     expect((await send(kind, "round-robin")).tookMs).toBeLessThan(times.silenceMsMin);
   });
+});
+
+it("a stream of reads avoids a hung follower, which never has a measured queue", async () => {
+  const { client, clock, measure, replicas } = setUp();
+  await measure([250, 250, 0]);
+  replicas.set(2, "hangs");
+  const reads = [];
+  for (; reads.length < 400; await clock.pass(100))
+    reads.push(client.read({ key: `k${reads.length}`, slot: 0, level: "eventual", balance: "nearest" }));
+  expect((await clock.until(Promise.all(reads))).filter(({ status }) => status !== "ok")).toEqual([]);
+});
+
+it("a read leaves a hung replica early enough for the other queues, with a short deadline", async () => {
+  const { measure, replicas, send } = setUp(undefined, 1_000);
+  await measure([270, 0, 270]);
+  replicas.set(1, "hangs");
+  const { isServed, asked } = await send("read");
+  expect([isServed, asked[0]]).toEqual([true, 1]);
+});
+
+it("a bounded read does not begin its wait again after a late refusal", async () => {
+  const { measure, replicas, send } = setUp();
+  await measure([1_070, 1_050, 1_060]);
+  replicas.set(1, { ms: 1_300, refuses: true }).set(2, "hangs");
+  expect(await send("read", "round-robin", 1_000)).toMatchObject({ isServed: true, asked: [1, 2, 0] });
+});
+
+it("a follower's queue does not keep a bounded read at a leader that hangs", async () => {
+  const { measure, replicas, send } = setUp();
+  await measure([0, 600, 0]);
+  replicas.clear();
+  replicas.set(0, "hangs");
+  const { asked, sentMs } = await send("read", "nearest", 0);
+  expect([asked[0], sentMs[1]]).toEqual([0, times.silenceMsMin]);
+});
+
+it("the voters' queues do not keep the part of a value at a read replica that hangs", async () => {
+  const { client, clock, replicas, send } = setUp("oc");
+  for (const replica of [0, 1, 2]) replicas.set(replica, { ms: 1_500 });
+  await send("read");
+  await clock.pass(1_500);
+  replicas.clear();
+  replicas.set(READ_REPLICA, "hangs");
+  const startMs = clock.nowMs;
+  await clock.until(client.part(0, "k", "upload", 1));
+  expect(clock.nowMs - startMs).toBe(times.silenceMsMin);
 });

@@ -937,6 +937,22 @@ it("quorum reads that prove nothing leave time for the call to a slow leader", a
   expect(statuses).toEqual(Array(5).fill("ok"));
 });
 
+it("a quorum read that leaves early still keeps the next call from the silent leader", async () => {
+  const { client, port, clock } = setUp({ deadlineMs: 2_000 });
+  const late = <Reply>(reply: Reply) => new Promise<Reply>((done) => clock.after(200, () => done(reply)));
+  port.onRead = () => late(readOk(from(0)));
+  await clock.until(client.read(STRONG));
+  await clock.pass(1_000);
+  const state = { status: "ok", role: "follower", term: 1, last: { term: 1, index: 8 }, askLeaderMs: 0 } as const;
+  const quorumRead: ReplicaPort["quorumRead"] = ({ replica }) =>
+    replica === 0 ? new Promise(() => {}) : late({ ...state, member: String(replica) });
+  Object.assign(port, { quorumRead });
+  port.calls.length = 0;
+  port.onRead = ({ replica }) => (replica === 0 ? "silence" : late(readOk(from(replica, "leader", 2))));
+  expect(await clock.until(client.read(STRONG))).toMatchObject({ status: "ok" });
+  expect(port.asked("read")).not.toContain(0);
+});
+
 it("the result of a quorum read says that its replica was busy, so that a late one keeps the mark of its key", async () => {
   const { client, port, clock } = setUp();
   const result = { items: [{ kind: "entry" }], isPending: false, voters: ["0", "1", "2"], clockMs: 0 } as const;
