@@ -157,3 +157,13 @@ test.for(["arrives", "is lost"])(
       expect(await halo.get("log", text)).toBe("last");
     }),
 );
+
+test("new increments count, although one that was delivered before follows them", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off" }, async ({ deployment, halo }) => {
+    const headers = { Authorization: `Bearer ${TOKEN}`, "Content-Type": "application/json" };
+    for (const events of [["e1"], ["e2", "e3", "e1"]]) {
+      const operations = events.map((idempotencyKey) => ({ op: "increment", key: "n", by: "1", idempotencyKey }));
+      await deployment.fetch(`${ORIGIN}/v1/batch`, { method: "POST", headers, body: JSON.stringify({ operations }) });
+    }
+    expect(await halo.get("n", text)).toBe("3");
+  }));

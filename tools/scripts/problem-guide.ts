@@ -147,7 +147,7 @@ const STATE = {
   },
   "write-overtaken": {
     meaning:
-      "A shard could not apply this write of a batch at first, and has then run a later write of the same key. This write was not applied, because the two would have changed places.",
+      "A later write of the same key in this batch has already run, now or in an earlier request with its idempotency key. This write was not applied, because the two would have changed places.",
     action: "Do not repeat this write by itself. If the key still needs it, read the key, and send a new batch.",
   },
   "lock-held": {
