@@ -88,11 +88,20 @@ test.for([1, 4])("getMany reads 25 MB from %i shards in two batches, and only a 
 
 test("KV's bulk get reads 24 MB in two batches, and refuses more than 25 MiB", () =>
   withCluster(shards(1), async (cluster) => {
-    await store(cluster.halo.namespace("kv"), keysOf(27), LARGE);
+    await store(cluster.halo.namespace("kv"), keysOf(45), LARGE);
     const { halo, paths } = watched(cluster);
     expect(lengthsOf([...(await haloKV(halo).get(keysOf(24))).values()])).toEqual(Array(24).fill(1_000_000));
     expect(paths).toEqual(["/v1/batch", "/v1/batch"]);
-    await expect(haloKV(halo).get(keysOf(27))).rejects.toThrow("exceeds the limit of 25MB");
+    let bytes = 0;
+    const fetch = async (url: string, init: RequestInit) => {
+      const response = await cluster.deployment.fetch(url, init);
+      const body = await response.arrayBuffer();
+      bytes += body.byteLength;
+      return new Response(body, response);
+    };
+    const kv = haloKV(new Halo({ url: ORIGIN, token: TOKEN, fetch }));
+    await expect(kv.get(keysOf(45))).rejects.toThrow("exceeds the limit of 25MB");
+    expect(bytes).toBeLessThan(28_000_000);
   }));
 
 async function post({ deployment }: Cluster, operations: readonly object[]) {
