@@ -4,6 +4,7 @@ import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { LONG_TIMEOUTS, TIMEOUT_MS } from "../support/real-time.ts";
 import { launchChromium } from "./support/chromium.ts";
+import { showView } from "./support/console-page.ts";
 import { type Started, startInTerminal } from "./support/start-in-terminal.ts";
 
 let browser: Browser;
@@ -45,6 +46,21 @@ test("the terminal and the console show the election, the pause, the lost writes
   expect(link).not.toContain(token);
   const inDefaultNamespace = await fetch(`${url}/v1/count`, { headers: { Authorization: `Bearer ${token}` } });
   expect(await inDefaultNamespace.json()).toEqual({ count: 0 });
+});
+
+test("without options, the cluster has four shards, and the console can resize it", async () => {
+  const page = await browser.newPage();
+  page.setDefaultTimeout(TIMEOUT_MS);
+  await page.goto(started.link);
+  await showView(page, "Shards");
+  await page.getByText("4 shards, 12 replicas").waitFor();
+  await page.getByRole("button", { name: "Resize" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("Shards", { exact: true }).fill("5");
+  await dialog.getByRole("button", { name: "Preview" }).click();
+  await dialog.getByRole("button", { name: "Resize" }).click();
+  await page.getByText("5 shards, 15 replicas").waitFor();
+  await page.close();
 });
 
 test("Ctrl-C in the middle of a failover stops every process, and ends the link", async () => {

@@ -15,7 +15,7 @@ import { stateDir } from "../local/project.ts";
 import { keptToken } from "../local/token.ts";
 import { openConsoleLink } from "./console-link.ts";
 import { Controls } from "./controls.ts";
-import { type Launched, launch, shapeWarning } from "./launch.ts";
+import { type Launched, launch, SHARDS_DEFAULT, shapeWarning } from "./launch.ts";
 import { SAMPLE_NAMESPACE, SampleTraffic } from "./sample-traffic.ts";
 import { figuresText, isInteractive, Terminal } from "./terminal.ts";
 
@@ -117,7 +117,7 @@ function welcome({ url, token, note }: Launched, shape: string, link: string): s
 
 const USAGE = `npm start -- [options]      a replicated cluster on this machine, with durable data
 
-  --shards N or MIN-MAX     default: 4; within a range, the cluster grows by itself
+  --shards N or MIN-MAX     default: ${SHARDS_DEFAULT}; within a range, the cluster grows by itself, and you can resize it
   --replicas N              1, 3 or 5 per shard, each in its own process; default: from wrangler.toml
   --platform NAME or FILE   imposes Cloudflare's latencies and limits: free, paid, worst, or a file from selftest --json
   --port N                  default: 8787, or the next free port
