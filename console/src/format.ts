@@ -3,6 +3,7 @@
 export { plural } from "../../common/plural.ts";
 
 export const UNKNOWN = "–";
+export const DIRECTORY_SILENT = "Unknown, because the Directory does not answer.";
 
 const whole = new Intl.NumberFormat("en-US", { maximumFractionDigits: 0 });
 

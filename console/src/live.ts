@@ -65,6 +65,9 @@ export const isPartlyUnknown = computed(
   () => view.value?.shards.some((one) => one.slots > 0 && isSilent(one)) === true,
 );
 
+/** Whether the Directory has not answered, so that its decisions, a pause and the slot moves are unknown. */
+export const isDirectorySilent = computed(() => view.value !== undefined && view.value.decisions === undefined);
+
 /** The number of slots to move when the current moves were first seen. It is the total of the progress bar. */
 export const movesAtStart = signal(0);
 export const slotsToMove = computed(() => {
@@ -115,6 +118,17 @@ export function poll(read: () => Promise<void>, everyMs: number, ended: AbortSig
   const timer = setInterval(() => void turn(), everyMs);
   ended.addEventListener("abort", () => clearInterval(timer));
   void turn();
+}
+
+/** Calls `action` once, at the next view in which the cluster is not failing. Returns a function that cancels this. */
+export function onceAvailable(action: () => void): () => void {
+  const last = view.peek();
+  const cancel = view.subscribe((next) => {
+    if (next === last || next === undefined || isFailing(next)) return;
+    cancel();
+    action();
+  });
+  return cancel;
 }
 
 function forget(): void {
@@ -195,7 +209,11 @@ async function take({ event, data }: EventSourceMessage, ended: AbortSignal): Pr
     changes.value = [JSON.parse(data) as ClusterChange, ...changes.value].slice(0, CHANGES_MAX);
   } else if (event === "cluster") {
     const first = JSON.parse(data) as ClusterView;
-    const read = () => callJson<ClusterView>("/admin/v1/cluster", { signal: ended });
+    const read = () => {
+      // The cluster has just answered. Otherwise the page would turn stale while it waits for an election.
+      if (!ended.aborted) seenMs.value = Date.now();
+      return callJson<ClusterView>("/admin/v1/cluster", { signal: ended });
+    };
     // An outage that the page already shows needs no second read, which would double the calls while it lasts.
     const next = isFailing(view.value) ? first : await confirmed(first, read);
     if (ended.aborted) return;

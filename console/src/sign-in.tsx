@@ -2,7 +2,7 @@
 
 import { useRef } from "preact/hooks";
 import { askWhoIs, me, type WhoAmI } from "./access.ts";
-import { ApiError, signedOutBecause, signIn } from "./api.ts";
+import { signedOutBecause, signIn } from "./api.ts";
 import { Problem } from "./parts/dialog.tsx";
 import { useAction } from "./parts/hooks.ts";
 
@@ -55,10 +55,5 @@ async function check(token: string): Promise<WhoAmI> {
   // A header cannot contain other characters. `fetch` would throw a less helpful error for them.
   if (!/^[\x21-\x7e]+$/.test(token))
     throw new Error("The token is not valid: it must have only ASCII characters and no spaces.");
-  try {
-    return await askWhoIs(token);
-  } catch (error) {
-    if (error instanceof ApiError && error.status === 401) throw new Error("The cluster does not accept this token.");
-    throw error;
-  }
+  return await askWhoIs(token);
 }

@@ -69,13 +69,13 @@ test("a list keeps its keys if the next page fails, and continues at its cursor 
   await halo.setMany(Array.from({ length: 101 }, (_, at) => [`page:${100 + at}`, 1]));
   await searchKeys(page, "page:");
   await page.getByText("100 of 101 keys").waitFor();
-  await page.route("**/v1/scan?*cursor=*", (route) => route.abort(), { times: 1 });
+  await page.route("**/v1/scan?*cursor=*", (route) => route.abort());
   await button("More keys").click();
   await page.getByRole("alert").filter({ hasText: "The cluster cannot be reached" }).waitFor();
   expect(await button("More keys").count()).toBe(1);
 
   await halo.delete("page:199");
-  await button("More keys").click();
+  await page.unroute("**/v1/scan?*cursor=*");
   await button("page:200").waitFor();
   expect(await page.getByRole("button", { name: /^page:/ }).count()).toBe(101);
 });

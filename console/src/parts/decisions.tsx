@@ -1,7 +1,7 @@
 // The recent decisions of the autopilot, newest first.
 
-import { dateTime } from "../format.ts";
-import { view } from "../live.ts";
+import { DIRECTORY_SILENT, dateTime } from "../format.ts";
+import { isDirectorySilent, view } from "../live.ts";
 import { Empty, Panel, Table } from "./panel.tsx";
 
 export function Decisions() {
@@ -9,7 +9,7 @@ export function Decisions() {
   return (
     <Panel title="Autopilot" note="recent decisions">
       {decisions.length === 0 ? (
-        <Empty>No decisions yet.</Empty>
+        <Empty>{isDirectorySilent.value ? DIRECTORY_SILENT : "No decisions yet."}</Empty>
       ) : (
         <Table label="Decisions of the autopilot" head={["Time", "Decision", "Reason"]}>
           {decisions.map(({ decidedAt, action, reason }) => (

@@ -29,7 +29,8 @@ export interface Edit {
   readonly changes: Changes;
 }
 
-export const MODIFIED = "The key was modified in the meantime. Nothing was changed: reload the key.";
+export const MODIFIED =
+  "The key was modified in the meantime. Nothing was changed. Reloading the key discards what you have typed.";
 
 /** Returns why the entry can only be viewed and removed. Undefined: it can be edited. */
 export function readOnlyReason(namespace: string, key: string, entry: Entry | undefined): string | undefined {

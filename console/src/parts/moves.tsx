@@ -1,7 +1,7 @@
 // The slots that are moving, by pair of shards, and the overall progress.
 
-import { count, dateTime, plural } from "../format.ts";
-import { movesAtStart, slotsToMove, view } from "../live.ts";
+import { count, DIRECTORY_SILENT, dateTime, plural } from "../format.ts";
+import { isDirectorySilent, movesAtStart, slotsToMove, view } from "../live.ts";
 import { Bar, ShardBadge } from "./badges.tsx";
 import { Empty, Panel, Table } from "./panel.tsx";
 
@@ -17,7 +17,7 @@ export function Moves() {
   return (
     <Panel title="Slot moves" note={left === 0 ? undefined : `${plural(left, "slot")} remaining`}>
       {left === 0 ? (
-        <Empty>No slot moves in progress.</Empty>
+        <Empty>{isDirectorySilent.value ? DIRECTORY_SILENT : "No slot moves in progress."}</Empty>
       ) : (
         <div data-testid="moves">
           {paused && <p class="note">Paused until {dateTime(resumesAt)}: no new slot moves start.</p>}

@@ -3,8 +3,8 @@
 import { useState } from "preact/hooks";
 import type { BackgroundReply, ClusterView, VerifyView } from "../../../worker/admin/admin-schemas.ts";
 import { callJson, changeCluster } from "../api.ts";
-import { count, dateTime, plural, relative } from "../format.ts";
-import { view } from "../live.ts";
+import { count, DIRECTORY_SILENT, dateTime, plural, relative } from "../format.ts";
+import { isDirectorySilent, view } from "../live.ts";
 import { ShardBadge } from "../parts/badges.tsx";
 import { ConfirmAction, Problem } from "../parts/dialog.tsx";
 import { useAction } from "../parts/hooks.ts";
@@ -22,16 +22,25 @@ export function MaintenanceView() {
   );
 }
 
-type Compared = VerifyView["shards"][number]["replicas"][number];
+type ComparedShard = VerifyView["shards"][number];
+type Compared = ComparedShard["replicas"][number];
 
 function Comparison() {
   const [found, setFound] = useState<VerifyView | undefined>(undefined);
   const { isBusy, problem, act } = useAction();
+  const summary = isBusy
+    ? ""
+    : found === undefined
+      ? "No comparison has been run from this page. Replicas also compare automatically after writes."
+      : verdictOf(found).text;
   const compare = () =>
     act("Compare replicas", async () => {
+      setFound(undefined);
       const compared = await callJson<VerifyView>("/admin/v1/verify", { method: "POST", body: {} });
       setFound(compared);
-      return verdictOf(compared);
+      const { text, isSuccess } = verdictOf(compared);
+      if (!isSuccess) throw new Error(text);
+      return text;
     });
   return (
     <Panel
@@ -43,12 +52,12 @@ function Comparison() {
         </ScopedButton>
       }
     >
-      <Problem text={problem} />
-      <p class="note" role="status" data-testid="comparison">
-        {found === undefined
-          ? "No comparison has been run from this page. Replicas also compare automatically after writes."
-          : verdictOf(found)}
-      </p>
+      <div class="comparison" data-testid="comparison">
+        <Problem text={problem} />
+        <p class="note" role="status">
+          {problem === undefined && summary}
+        </p>
+      </div>
       {found !== undefined && (
         <Table label="Comparison results" head={["Shard", "Replica", "Log index", "Matches"]} numeric={[2]}>
           {found.shards.flatMap(({ shard, index, replicas }) =>
@@ -60,7 +69,7 @@ function Comparison() {
                 <th scope="row">{replica.name}</th>
                 <td class="number">{count(index)}</td>
                 <td>
-                  <Agreement replica={replica} />
+                  <Agreement replica={replica} replicas={replicas} />
                 </td>
               </tr>
             )),
@@ -71,23 +80,36 @@ function Comparison() {
   );
 }
 
-function verdictOf({ shards }: VerifyView): string {
+/** A comparison is a success if some replicas agree, and none differs. */
+function verdictOf({ shards }: VerifyView): { readonly text: string; readonly isSuccess: boolean } {
   const replicas = shards.flatMap((shard) => shard.replicas);
   const differing = replicas.filter(({ agrees }) => agrees === false).length;
   const silent = replicas.filter(({ agrees }) => agrees === null).length;
   const agreeing = replicas.length - differing - silent;
+  if (silent === replicas.length) return { text: "No replicas could be compared.", isSuccess: false };
   const parts = [`${plural(agreeing, "replica is", "replicas are")} consistent`];
   if (differing > 0)
     parts.push(
       `${plural(differing, "differs", "differ")}; a shard's leader rebuilds replicas that differ from the majority`,
     );
   if (silent > 0) parts.push(`${plural(silent, "was", "were")} not compared`);
-  return `${parts.join("; ")}.`;
+  return { text: `${parts.join("; ")}.`, isSuccess: differing === 0 };
 }
 
-function Agreement({ replica: { agrees, ranges, error } }: { readonly replica: Compared }) {
+/** Says why a replica that has answered was not compared with the other `replicas` of its shard. */
+function whyNotCompared(replicas: readonly Compared[]): string {
+  if (replicas.length === 1) return "the shard has only one replica";
+  if (replicas.filter(({ error }) => error === null).length === 1) return "no other replica has answered";
+  return "it is at another log index than the others, as during writes or a rebuild; compare again later";
+}
+
+interface AgreementProps extends Pick<ComparedShard, "replicas"> {
+  readonly replica: Compared;
+}
+
+function Agreement({ replica: { agrees, ranges, error }, replicas }: AgreementProps) {
   if (error !== null) return <span class="health bad">unreachable: {error}</span>;
-  if (agrees === null) return <span class="quiet">not compared</span>;
+  if (agrees === null) return <span class="quiet">not compared: {whyNotCompared(replicas)}</span>;
   const state = agrees ? "ok" : "bad";
   return (
     <span class={`health ${state}`}>
@@ -140,7 +162,9 @@ function Background({ cluster }: { readonly cluster: ClusterView }) {
       <p class="note" role="status" data-testid="background">
         {paused
           ? `Paused. It resumes automatically ${relative(resumesAt, cluster.recordedAt)}, at ${dateTime(resumesAt)}.`
-          : "Background work is running."}
+          : isDirectorySilent.value
+            ? DIRECTORY_SILENT
+            : "Background work is running."}
       </p>
       {unreachable.length > 0 && <p class="note">Unreachable and not updated: {unreachable.join(", ")}.</p>}
       <Problem text={problem} />

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { REGIONS } from "../../../routing/regions/region.ts";
 import type { ReplicaView, ShardView, TransferReply } from "../../../worker/admin/admin-schemas.ts";
 import { changeCluster } from "../api.ts";
+import { plural } from "../format.ts";
 import { view } from "../live.ts";
 import { ChangeDialog } from "../parts/change-dialog.tsx";
 import { ConfirmAction } from "../parts/dialog.tsx";
@@ -34,7 +35,9 @@ function Resize({ onClose }: ActionProps) {
   const now = view.value?.shards.length ?? 1;
   const [text, setText] = useState(String(now));
   const shards = Number(text);
-  const change = Number.isInteger(shards) && shards > 0 && shards !== now ? { kind: "resize", shards } : undefined;
+  const { min = 1, max = Number.POSITIVE_INFINITY } = view.value?.shardRange ?? {};
+  const isAllowed = Number.isInteger(shards) && shards >= min && shards <= max;
+  const change = isAllowed && shards !== now ? { kind: "resize", shards } : undefined;
   return (
     <ChangeDialog title="Resize the cluster" action="Resize" change={change} onClose={onClose}>
       <p>
@@ -43,8 +46,20 @@ function Resize({ onClose }: ActionProps) {
       </p>
       <label class="field">
         Shards
-        <input type="number" min="1" step="1" value={text} onInput={(event) => setText(event.currentTarget.value)} />
+        <input
+          type="number"
+          min={min}
+          max={max}
+          step="1"
+          value={text}
+          onInput={(event) => setText(event.currentTarget.value)}
+        />
       </label>
+      {Number.isFinite(max) && (
+        <p class={isAllowed || text === "" ? "note" : "tag warn"} data-testid="range">
+          HALO_SHARDS allows {min === max ? "only" : `${min} to`} {plural(max, "shard")}.
+        </p>
+      )}
     </ChangeDialog>
   );
 }

@@ -7,6 +7,7 @@ import { isSilent } from "../../../worker/admin/shard-status.ts";
 import { bytes, count, milliseconds, plural } from "../format.ts";
 import { slotsToMove, view } from "../live.ts";
 import { Health, Role, ShardBadge, ShardState } from "../parts/badges.tsx";
+import { CountsNote } from "../parts/counts-note.tsx";
 import { Moves } from "../parts/moves.tsx";
 import { Panel, Table } from "../parts/panel.tsx";
 import { ScopedButton } from "../parts/scoped-button.tsx";
@@ -30,6 +31,7 @@ export function ShardsView() {
           Resize
         </ScopedButton>
       </div>
+      <CountsNote />
       {isMoving && <Moves />}
       {shards.map((shard) => (
         <ShardPanel key={shard.shard} shard={shard} onAction={setAction} />

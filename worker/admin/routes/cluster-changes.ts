@@ -11,7 +11,9 @@ export function changesBetween(before: ClusterView, after: ClusterView): readonl
   }
   const movingBefore = slotsToMove(before);
   const movingAfter = slotsToMove(after);
-  if (movingAfter !== movingBefore) {
+  // If the Directory is silent, the view has the edge's own topology, which may list no moves.
+  const areMovesKnown = movingAfter > 0 || after.decisions !== undefined;
+  if (areMovesKnown && movingAfter !== movingBefore) {
     const text = movingAfter === 0 ? "no slot moves in progress" : `slots left to move: ${movingAfter}`;
     changes.push({ recordedAt, kind: "move", text });
   }
