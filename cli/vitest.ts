@@ -1,12 +1,13 @@
 // The entry point `halo-cache/vitest`: runs the Worker of `init --beside` in the tests of the application. Cloudflare's
 // Vitest plugin reads only one Wrangler configuration, and does not start if a service binding leads nowhere.
 
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { known } from "../client/options/known.ts";
 import { STRING } from "../client/options/option-types.ts";
 import { exportsKV } from "./project/entry.ts";
+import { readText } from "./project/files.ts";
 import { loadWrangler } from "./project/wrangler.ts";
 
 /** Where {@link haloWorker} finds Halo's configuration. */
@@ -60,8 +61,7 @@ export function haloWorker(given: HaloWorkerOptions = {}): HaloWorker {
   ).workerOptions;
   // The build puts this module beside the Worker's entry point. The runtime evaluates only what that imports.
   const modulesRoot = path.dirname(fileURLToPath(import.meta.url));
-  const main =
-    typeof config.main === "string" && exportsKV(readFileSync(config.main, "utf8")) ? "kv-worker.js" : "worker.js";
+  const main = typeof config.main === "string" && exportsKV(readText(config.main)) ? "kv-worker.js" : "worker.js";
   const files = readdirSync(modulesRoot, { recursive: true, encoding: "utf8" });
   const others = files.filter((name) => name.endsWith(".js") && name !== main);
   const modules = [main, ...others].map((name) => ({

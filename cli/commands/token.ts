@@ -2,7 +2,7 @@
 // limited token. So this command prints the token once, and nothing can recover it later.
 
 import { createHash } from "node:crypto";
-import { mkdir, readFile } from "node:fs/promises";
+import { mkdir } from "node:fs/promises";
 import path from "node:path";
 import { type Command, Option } from "commander";
 import { SCOPES } from "../../settings/principal.ts";
@@ -10,6 +10,7 @@ import { CliError, EXIT, usageError } from "../exit.ts";
 import { isStream } from "../files/output.ts";
 import { writePrivately } from "../files/partial-file.ts";
 import { selectedEnvironment } from "../project/environments.ts";
+import { endOfLine } from "../project/list-text.ts";
 import type { Start } from "../run.ts";
 import { newSecret } from "../secret.ts";
 import type { Session } from "../session.ts";
@@ -76,7 +77,8 @@ async function newToken(session: Session, id: string, options: NewOptions): Prom
     expiresAt: expires,
     ratePerSecond: rate,
   };
-  const entries = list === undefined ? [entry] : [...(await listed(list)), entry];
+  const before = list === undefined ? "" : await listText(list);
+  const entries: readonly unknown[] = [...JSON.parse(before.trim() || "[]"), entry];
   const text = JSON.stringify(entries);
   const { readSetting } = await import("../../settings/read.ts");
   // Checks the list with the Worker's own parser. So this command fails before it prints a token that the deployment
@@ -85,7 +87,7 @@ async function newToken(session: Session, id: string, options: NewOptions): Prom
   if (!read.ok) throw usageError(read.problem);
   if (list !== undefined) {
     await mkdir(path.dirname(list), { recursive: true });
-    await writePrivately(list, `${text}\n`);
+    await writePrivately(list, `${text}${endOfLine(before)}`);
   }
   if (out.isJson) return out.json({ token, entry });
   out.line(token);
@@ -119,19 +121,15 @@ async function nextStep(list: string, environment: string | undefined): Promise<
   return `Next:\n\n  npx wrangler secret put HALO_TOKENS${flags} < ${printable(list)}`;
 }
 
-async function listed(file: string): Promise<unknown[]> {
+/** Returns the checked text of a list of tokens, which is empty if the file does not exist. */
+async function listText(file: string): Promise<string> {
   if (await isStream(file)) throw usageError(`--list is ${file}: expected a file, which is read and replaced`);
-  let text: string;
-  try {
-    text = await readFile(file, "utf8");
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
-    throw error;
-  }
+  const { textOf } = await import("../project/files.ts");
+  const text = (await textOf(file)) ?? "";
   const { readSetting } = await import("../../settings/read.ts");
   const read = readSetting("HALO_TOKENS", text);
   if (!read.ok) throw new CliError(EXIT.failed, `${path.basename(file)}: ${read.problem}`);
-  return text.trim() === "" ? [] : JSON.parse(text);
+  return text;
 }
 
 function parseScopes(text: string): readonly string[] {

@@ -1,9 +1,10 @@
 // Finds the Vitest configurations that define a KV binding themselves. Miniflare's options override Wrangler's
 // configuration, so such tests stay on KV when the binding is replaced.
 
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import path from "node:path";
 import { withoutComments } from "../project/entry.ts";
+import { readText } from "../project/files.ts";
 
 const CONFIGURATION = /^vite(?:st)?\.(?:[\w-]+\.)*(?:config|workspace|projects)(?:\.[\w-]+)*\.[cm]?[jt]s$/;
 const TEST_FOLDER = /^(?:tests?|__tests__|spec|e2e)$/;
@@ -21,7 +22,7 @@ export function vitestOverrides(directory: string, binding: string): readonly st
     .filter((entry) => entry.isFile() && CONFIGURATION.test(entry.name))
     .map((entry) => path.join(entry.parentPath, entry.name))
     .filter((file) => {
-      const words = withoutComments(readFileSync(file, "utf8")).split(/[^\w$-]+/);
+      const words = withoutComments(readText(file)).split(/[^\w$-]+/);
       return words.includes("kvNamespaces") && words.includes(binding);
     });
 }

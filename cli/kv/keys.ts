@@ -120,8 +120,12 @@ export async function called<T>(otherwise: CliError["exitCode"], call: () => Pro
 
 function parseMetadata(text: string): unknown {
   try {
-    return JSON.parse(text);
-  } catch {
+    // Also prints it, as `put` will. That overflows the stack if it is nested too deeply.
+    const metadata: unknown = JSON.parse(text);
+    JSON.stringify(metadata);
+    return metadata;
+  } catch (error) {
+    if (error instanceof RangeError) throw usageError("--metadata is nested too deeply");
     throw usageError(`--metadata: expected JSON, such as '{"user": 7}'`);
   }
 }

@@ -10,8 +10,9 @@ import { CliError, EXIT, usageError } from "../exit.ts";
 import { CF_NAME, isCf } from "./cf-lines.ts";
 import type { Config } from "./change.ts";
 import type { Configuration } from "./configuration.ts";
+import { loadEnvFiles } from "./env-files.ts";
 import { addCommand } from "./package-manager.ts";
-import { loadEnvFiles, manifestOf, readWithWrangler } from "./wrangler.ts";
+import { manifestOf, readWithWrangler } from "./wrangler.ts";
 
 type Parsed =
   | { readonly success: true; readonly data: unknown }

@@ -8,9 +8,10 @@ import { writeText } from "../files/partial-file.ts";
 import { CF_NAME, cfLines, isCf } from "./cf-lines.ts";
 import { type Change, type Config, changed } from "./change.ts";
 import { withoutComments } from "./entry.ts";
-import { named, textOf } from "./files.ts";
-import { changeJsonc, parseJsonc } from "./jsonc.ts";
-import { changeToml, parseToml } from "./toml.ts";
+import { ifUnreadable, named, textOf } from "./files.ts";
+import { changeJsonc, readJsonc } from "./jsonc.ts";
+import type { Parsed } from "./parsed.ts";
+import { changeToml, readToml } from "./toml.ts";
 
 /** The names of Wrangler's configuration files, in the order in which Wrangler looks for them. */
 const NAMES = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"];
@@ -22,6 +23,8 @@ export interface Configuration {
   readonly text: string;
   /** The parsed text. It is undefined if the text cannot be parsed, or is a program (see cf.ts). */
   readonly config: Config | undefined;
+  /** Why the text cannot be parsed. Absent: it can, or it is a program. */
+  readonly problem?: string | undefined;
   /** Whether the file does not exist yet. Default: false. */
   readonly isNew?: boolean;
 }
@@ -63,12 +66,20 @@ export async function cfWorkerIn(directory: string): Promise<Configuration | und
 async function read(name: string): Promise<Configuration | undefined> {
   const file = path.resolve(name);
   const text = await textOf(file);
-  return text === undefined ? undefined : { file, text, config: isCf(file) ? undefined : parse(file, text) };
+  return text === undefined ? undefined : { file, text, ...(isCf(file) ? { config: undefined } : parse(file, text)) };
 }
 
-/** Returns the Wrangler files in a folder that this user can read. */
+/** Throws a usage error with the parser's reason if the configuration cannot be parsed. */
+export function assertParsed({ file, problem }: Configuration): void {
+  if (problem !== undefined) throw usageError(`${named(file)} cannot be parsed: ${problem}`);
+}
+
+/**
+ * Returns the Wrangler files in a folder that this user can read. Throws a usage error for one that is not text, because
+ * Wrangler may still deploy it.
+ */
 export async function configurationsIn(directory: string): Promise<readonly Configuration[]> {
-  const found = NAMES.map((name) => read(path.join(directory, name)).catch(() => undefined));
+  const found = NAMES.map((name) => read(path.join(directory, name)).catch(ifUnreadable));
   return (await Promise.all(found)).filter((each) => each !== undefined);
 }
 
@@ -76,8 +87,8 @@ export function isToml(file: string): boolean {
   return file.endsWith(".toml");
 }
 
-function parse(file: string, text: string): Config | undefined {
-  return isToml(file) ? parseToml(text) : parseJsonc(text);
+function parse(file: string, text: string): Parsed {
+  return isToml(file) ? readToml(text) : readJsonc(text);
 }
 
 /** Returns the text with all changes, or undefined if this program cannot make them in this file. */
@@ -86,7 +97,7 @@ export function editedText({ file, text, config }: Configuration, changes: reado
   const wanted = changed(config, changes);
   if (wanted === undefined) return undefined;
   const after = changes.reduce(isToml(file) ? changeToml : changeJsonc, text);
-  return isDeepStrictEqual(plain(parse(file, after)), plain(wanted)) ? after : undefined;
+  return isDeepStrictEqual(plain(parse(file, after).config), plain(wanted)) ? after : undefined;
 }
 
 /**

@@ -1,11 +1,11 @@
 // The entry file of the user's Worker. Only the user changes it: these functions find out which lines it still needs.
 // They match text and do not follow imports, so each result says which answer it gives when the text does not tell.
 
-import { readFile } from "node:fs/promises";
 import path from "node:path";
 import { projectRoot } from "../local/directories.ts";
 import type { Config } from "./change.ts";
 import { valueIn } from "./environments.ts";
+import { ifUnreadable, textOf } from "./files.ts";
 
 /** Matches paths in folders that a build writes. */
 const BUILT = /(^|\/)(\.[\w-]+|node_modules|dist|build|out)\//;
@@ -46,7 +46,9 @@ export async function readEntry(
 ): Promise<Entry> {
   const main = String(valueIn(config, environment, "main") ?? "");
   const entry = path.resolve(path.dirname(file), main);
-  const text = main === "" ? undefined : await readFile(entry, "utf8").catch(() => undefined);
+  // Refuses only the user's own script if it is not text. The user cannot save the output of a build in another way.
+  const isSource = SCRIPT.test(main) && !BUILT.test(path.posix.normalize(main));
+  const text = main === "" ? undefined : await textOf(entry).catch(isSource ? ifUnreadable : () => undefined);
   const code = withoutComments(text ?? "");
   const isHalo =
     entry === path.join(projectRoot, "worker/index.ts") ||

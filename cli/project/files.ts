@@ -1,9 +1,12 @@
 // Files of the user's project, and planned changes to them.
 
-import { existsSync, realpathSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import path from "node:path";
 import { createTwoFilesPatch } from "diff";
+import { fileText, NOT_TEXT } from "../../common/file-text.ts";
+import { CliError, usageError } from "../exit.ts";
+import { ifMissing } from "../files/partial-file.ts";
 
 const CONTEXT_LINES = 2;
 
@@ -24,14 +27,29 @@ export function difference({ before = "", after }: Edit): string {
   return patch.split(/\r?\n/).slice(4).join("\n").trimEnd();
 }
 
-/** Returns the text of the file. Undefined: it does not exist. */
+/**
+ * Returns the text of the file, without a byte order mark. Undefined: it does not exist. Throws a usage error if it is
+ * not text.
+ */
 export async function textOf(file: string): Promise<string | undefined> {
-  try {
-    return await readFile(file, "utf8");
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
-    throw error;
-  }
+  const bytes = await readFile(file).catch(ifMissing);
+  return bytes && decoded(file, bytes);
+}
+
+/** As `textOf`, for a file that must exist. */
+export function readText(file: string): string {
+  return decoded(file, readFileSync(file));
+}
+
+/** Turns the system's error for a file into undefined. The refusal of a file that is not text is thrown again. */
+export function ifUnreadable(error: unknown): undefined {
+  if (error instanceof CliError) throw error;
+}
+
+function decoded(file: string, bytes: Uint8Array): string {
+  const text = fileText(bytes);
+  if (text === undefined) throw usageError(`${named(file)} ${NOT_TEXT}`);
+  return text;
 }
 
 /** Resolves the symbolic links in an absolute path, whose last parts need not exist. */

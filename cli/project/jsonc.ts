@@ -1,27 +1,40 @@
 // Pure. Reads and changes wrangler.jsonc. `modify` of jsonc-parser would move comments and reformat lines, so this file
 // uses only its syntax tree.
 
-import { findNodeAtLocation, getNodeValue, type Node, type ParseError, parseTree } from "jsonc-parser";
+import {
+  findNodeAtLocation,
+  getNodeValue,
+  type Node,
+  type ParseError,
+  parseTree,
+  printParseErrorCode,
+} from "jsonc-parser";
 import type { Change, Config, Json } from "./change.ts";
-import { isObject } from "./change.ts";
-import { endOfLine, indentAt, indentUnit, withItem, withoutBom } from "./list-text.ts";
+import { endOfLine, indentAt, indentUnit, withItem } from "./list-text.ts";
+import { type Parsed, parsedBy, syntaxError } from "./parsed.ts";
 
-export function parseJsonc(text: string): Config | undefined {
-  const root = treeOf(text);
-  const value: unknown = root === undefined ? undefined : getNodeValue(root);
-  return isObject(value) ? value : undefined;
+export function readJsonc(text: string): Parsed {
+  return parsedBy(() => getNodeValue(treeOf(text)));
 }
 
-function treeOf(text: string): Node | undefined {
+export function parseJsonc(text: string): Config | undefined {
+  return readJsonc(text).config;
+}
+
+function treeOf(text: string): Node {
   const errors: ParseError[] = [];
-  const root = parseTree(withoutBom(text), errors, { allowTrailingComma: true });
-  return errors.length === 0 ? root : undefined;
+  const root = parseTree(text, errors, { allowTrailingComma: true });
+  const [first] = errors;
+  if (first === undefined && root !== undefined) return root;
+  // The parser's names are like `CommaExpected`.
+  const name = first === undefined ? "ValueExpected" : printParseErrorCode(first.error);
+  throw syntaxError(text, first?.offset ?? 0, name.replaceAll(/\B(?=[A-Z])/g, " ").toLowerCase());
 }
 
 /** Makes the change in the text. Returns the text unchanged if the change is impossible. */
 export function changeJsonc(text: string, change: Change): string {
+  if (parseJsonc(text) === undefined) return text;
   const root = treeOf(text);
-  if (root === undefined) return text;
   const { path } = change;
   const found = findNodeAtLocation(root, [...path]);
   if (found !== undefined) {

@@ -57,7 +57,7 @@ export function endOfLine(text: string): string {
   return text.includes("\r\n") ? "\r\n" : "\n";
 }
 
-/** The text with a space in place of its byte order mark, which some editors write. All positions stay the same. */
-export function withoutBom(text: string): string {
-  return text.replace(/^\uFEFF/, " ");
+/** Returns `lines` with the line ends of `text`. */
+export function withLineEndsOf(text: string | undefined, lines: string): string {
+  return lines.replaceAll("\n", endOfLine(text ?? ""));
 }

@@ -1,30 +1,34 @@
 // Pure. Reads wrangler.toml, and changes it at positions from its syntax tree, so that the rest of the file stays as it
 // is.
 
-import { type AST, getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
+import { type AST, getStaticTOMLValue, ParseError, parseTOML } from "toml-eslint-parser";
 import { type Change, type Config, isObject, type Json, type Path } from "./change.ts";
-import { endOfLine, withItem, withoutBom } from "./list-text.ts";
+import { endOfLine, withItem } from "./list-text.ts";
+import { type Parsed, parsedBy, syntaxError } from "./parsed.ts";
 
 type Table = AST.TOMLTopLevelTable | AST.TOMLTable;
 type Container = AST.TOMLArray | AST.TOMLInlineTable;
 
-export function parseToml(text: string): Config | undefined {
-  const root = treeOf(text);
-  return root === undefined ? undefined : (getStaticTOMLValue(root) as Config);
+export function readToml(text: string): Parsed {
+  return parsedBy(() => getStaticTOMLValue(treeOf(text)));
 }
 
-function treeOf(text: string): AST.TOMLProgram | undefined {
+export function parseToml(text: string): Config | undefined {
+  return readToml(text).config;
+}
+
+function treeOf(text: string): AST.TOMLProgram {
   try {
-    return parseTOML(withoutBom(text));
-  } catch {
-    return undefined;
+    return parseTOML(text);
+  } catch (error) {
+    throw error instanceof ParseError ? syntaxError(text, error.index, error.message) : error;
   }
 }
 
 /** Makes the change in the text. Returns the text unchanged if the change is impossible. */
 export function changeToml(text: string, change: Change): string {
-  const top = treeOf(text)?.body[0];
-  if (top === undefined) return text;
+  if (parseToml(text) === undefined) return text;
+  const [top] = treeOf(text).body;
   const { path } = change;
   const found = valueAt(top, path);
   if (found !== undefined) return changedValue(text, found, change);

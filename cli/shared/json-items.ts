@@ -1,16 +1,20 @@
 // Reads a JSON array one item at a time, so that the array may be larger than the memory. It only finds the commas
 // between the items. `JSON.parse` checks everything else.
 
-/** Throws a `SyntaxError` if the text is not one whole array, and a `RangeError` for an item that is too long. */
-export async function* jsonItems(chunks: AsyncIterable<Uint8Array>, itemCharsMax: number): AsyncGenerator<unknown> {
-  // The decoder removes a byte order mark.
-  const decoder = new TextDecoder();
+/** The deepest nesting. KV's 1,024 bytes of metadata allow 512 levels, and some thousands overflow the stack. */
+const DEPTH_MAX = 1_000;
+
+/**
+ * Throws a `SyntaxError` if the text is not one whole array, and a `RangeError` for an item that is too long or too
+ * deep.
+ */
+export async function* jsonItems(texts: AsyncIterable<string>, itemCharsMax: number): AsyncGenerator<unknown> {
   const splitter = new ArraySplitter();
-  for await (const chunk of chunks) {
-    for (const item of splitter.split(decoder.decode(chunk, { stream: true }))) yield JSON.parse(item);
+  for await (const text of texts) {
+    for (const item of splitter.split(text)) yield JSON.parse(item);
     if (splitter.rest.length > itemCharsMax) throw new RangeError(`an item exceeds ${itemCharsMax} characters`);
   }
-  if (!splitter.isClosed || decoder.decode() !== "") throw new SyntaxError("the array is incomplete");
+  if (!splitter.isClosed) throw new SyntaxError("the array is incomplete");
 }
 
 class ArraySplitter {
@@ -22,9 +26,8 @@ class ArraySplitter {
   #isInString = false;
   #isEscaped = false;
 
-  /** Returns the items that end in this text. */
-  split(text: string): readonly string[] {
-    const items: string[] = [];
+  /** Yields the items that end in this text. */
+  *split(text: string): Generator<string> {
     let start = 0;
     for (let at = 0; at < text.length; at++) {
       const char = text.charAt(at);
@@ -34,13 +37,12 @@ class ArraySplitter {
       } else if (this.#endsItem(char)) {
         const item = this.rest + text.slice(start, at);
         this.#hasItems ||= char === "," || item.trim() !== "";
-        if (this.#hasItems) items.push(item);
+        if (this.#hasItems) yield item;
         this.rest = "";
         start = at + 1;
       }
     }
     this.rest += text.slice(start);
-    return items;
   }
 
   #takeOutside(char: string): void {
@@ -55,6 +57,7 @@ class ArraySplitter {
     else if (char === "[" || char === "{") this.#depth++;
     else if (char === "]" || (char === "}" && this.#depth > 1)) this.isClosed = --this.#depth === 0;
     else return char === "," && this.#depth === 1;
+    if (this.#depth > DEPTH_MAX) throw new RangeError(`it is nested more than ${DEPTH_MAX} levels deep`);
     return this.isClosed;
   }
 }

@@ -3,17 +3,21 @@
 // checks what the lines say.
 
 import { ReadableStream as NodeStream } from "node:stream/web";
+import { fileText, NOT_TEXT } from "../../common/file-text.ts";
 import { type Home, mainClusterOf } from "../../routing/regions/homes.ts";
 import { REGIONS } from "../../routing/regions/region.ts";
 import { linesOf } from "../../worker/admin/backup/lines.ts";
 import {
   FORMAT_VERSION,
   IMPORT_SEGMENT_BYTES_MAX,
+  isEnded,
   kindOfLine,
   LINE_BYTES_MAX,
+  LineDecoder,
   SegmentDigest,
   sealedSegment,
 } from "../../worker/admin/backup/segment-lines.ts";
+import { excessOfJson } from "../../worker/http/json-shape.ts";
 
 export interface Segment {
   /** All lines with their newlines, from the header to the `end` line. */
@@ -42,8 +46,12 @@ const HOMES_START = '{"halo":"backup"';
 /** Every export starts with one of these. */
 export const FILE_STARTS = [HOMES_START, '{"halo":"export"'];
 
-/** Keeps a byte order mark, as the Worker's reader of the same lines does. */
-const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+const UNREADABLE = {
+  too_long: "is too long for an export",
+  broken: "cannot be read",
+  cut: "is incomplete: the file is truncated or is not an export",
+  not_text: NOT_TEXT,
+} as const;
 
 /**
  * Returns the first line of a file of several homes, which lists them. Without that line, a file that is cut between
@@ -82,7 +90,9 @@ export async function readScope(chunks: AsyncIterable<Uint8Array>): Promise<Scop
   let homes: readonly Home[] | undefined;
   try {
     for await (const line of linesOf(stream, LINE_BYTES_MAX)) {
-      const fields = typeof line === "string" ? {} : fieldsOf(decoder.decode(line));
+      const text = typeof line === "string" ? undefined : fileText(line);
+      if (text?.trim() === "") continue;
+      const fields = fieldsOf(text ?? "");
       if (fields.halo === "export") return { homes, home: fields.home, namespace: fields.namespace ?? undefined };
       if (fields.halo !== "backup" || !Array.isArray(fields.homes)) break;
       homes = fields.homes.filter(isHome);
@@ -132,7 +142,7 @@ export interface Selection {
 /** Selects the entries and parts of one namespace, or of all namespaces if `namespace` is undefined. */
 export function select({ lines, entries }: Segment, namespace: string | undefined): Selection {
   if (namespace === undefined) return { entries, isEmpty: lines.length === 2, body: async () => Buffer.concat(lines) };
-  const [header = "", ...texts] = lines.map((line) => decoder.decode(line.subarray(0, -1)));
+  const [header = "", ...texts] = lines.map((line) => fileText(line.subarray(0, -1)) ?? "");
   const { sha256: _, ...end } = fieldsOf(texts.pop() ?? "");
   const kept = texts.map((text) => ({ ...fieldsOf(text), text })).filter((line) => line.namespace === namespace);
   const count = kept.filter(({ type }) => type === "entry").length;
@@ -154,6 +164,9 @@ export class SegmentReader {
   fault: string | undefined;
   /** Whether the fault is that the file ends within a line or a segment. */
   isTruncated = false;
+  /** Whether the last line read has no line break. It may still be a whole `end` line. */
+  isWithinLine = false;
+  readonly #decoder = new LineDecoder();
   readonly #firstCursor: string | null;
   #lineNumber = 0;
   /** The header of the segment that is being read. Undefined between two segments. */
@@ -186,29 +199,38 @@ export class SegmentReader {
   }
 
   /** Reads one line. Returns the segment that it ends, or what is wrong with it. */
-  async #take(line: Uint8Array | "too_long" | "broken"): Promise<Segment | string | undefined> {
+  async #take(saved: Uint8Array | "too_long" | "broken"): Promise<Segment | string | undefined> {
     this.#lineNumber += 1;
-    if (typeof line === "string") return line === "broken" ? "cannot be read" : "is too long for an export";
-    this.bytes += line.byteLength;
-    const text = decoder.decode(line);
-    this.isTruncated = !text.endsWith("\n");
-    if (this.isTruncated) return "is incomplete: the file is truncated or is not an export";
-    if (this.#lineNumber === 1 && text.startsWith(HOMES_START)) return this.#list(text);
+    if (typeof saved === "string") return UNREADABLE[saved];
+    this.bytes += saved.byteLength;
+    this.isWithinLine = !isEnded(saved);
+    const line = this.#decoder.decode(saved);
+    if (line === "blank") return undefined;
+    if (typeof line === "string") {
+      // Also counts a last line that is not text, because a power cut can leave NULs at the end of a file.
+      this.isTruncated = this.isWithinLine;
+      return UNREADABLE[line];
+    }
+    const { text, bytes } = line;
+    const excess = excessOfJson(bytes, Number.POSITIVE_INFINITY);
+    if (excess !== undefined) return excess;
+    const isFirst = (this.homes ?? this.#header ?? this.last) === undefined;
+    if (isFirst && text.startsWith(HOMES_START)) return this.#list(text);
     const kind = kindOfLine(text);
     if ((this.#header === undefined) !== (kind === "header")) {
       return "is out of place: the file is not an export, or parts of it are missing";
     }
-    this.#lines.push(line);
-    if (kind === "end") return this.#confirm(text.slice(0, -1));
+    this.#lines.push(bytes);
+    if (kind === "end") return this.#confirm(text);
     const fault = kind === "header" ? this.#begin(text) : undefined;
-    this.#digest.add(line);
+    this.#digest.add(bytes);
     return this.#digest.bytes > IMPORT_SEGMENT_BYTES_MAX ? "is in a segment that is too long" : fault;
   }
 
   #list(text: string): string | undefined {
     const { homes } = fieldsOf(text);
     const known = [...new Set(Array.isArray(homes) ? homes.filter(isHome) : [])];
-    if (known.length === 0 || text !== homesLine(known)) return "is not a list of homes";
+    if (known.length === 0 || `${text}\n` !== homesLine(known)) return "is not a list of homes";
     this.homes = known;
     return undefined;
   }

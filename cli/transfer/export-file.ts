@@ -2,10 +2,10 @@
 // backup, and only FILE.partial is ever resumed.
 
 import { existsSync } from "node:fs";
-import { lstat, open, rm } from "node:fs/promises";
+import { lstat, rm } from "node:fs/promises";
 import type { Home } from "../../routing/regions/homes.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
-import { chunksOf } from "../files/input.ts";
+import { chunksOf, startOf } from "../files/input.ts";
 import { ifMissing, OWNER_ONLY, PartialFile } from "../files/partial-file.ts";
 import { readHomes } from "../homes.ts";
 import type { Session } from "../session.ts";
@@ -80,6 +80,8 @@ async function reopen(session: Session, name: string): Promise<ExportFile | unde
     first ??= segment;
     // The final segment is requested again, so that no file is called complete without an answer from its cluster.
     if (positionAfter(reader.homes, segment) === undefined) break;
+    // So is a segment that lacks its last line break, because the next one would continue that line.
+    if (reader.isWithinLine) break;
     kept.last = segment;
     kept.segments += 1;
     kept.entries += segment.entries;
@@ -103,10 +105,8 @@ async function reopen(session: Session, name: string): Promise<ExportFile | unde
 
 /** Whether the file begins like an export. A file that is cut off within those first bytes counts too. */
 async function startsLikeExport(file: string): Promise<boolean> {
-  const handle = await open(file);
-  const { buffer, bytesRead } = await handle.read().finally(() => handle.close());
-  const text = new TextDecoder().decode(buffer.subarray(0, bytesRead));
-  return FILE_STARTS.some((start) => start.startsWith(text.slice(0, start.length)));
+  const text = await startOf(file);
+  return text !== undefined && FILE_STARTS.some((start) => start.startsWith(text.slice(0, start.length)));
 }
 
 function notResumable(name: string): CliError {

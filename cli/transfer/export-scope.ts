@@ -2,9 +2,9 @@
 // would otherwise destroy the only backup of that data.
 
 import { createReadStream } from "node:fs";
-import { text } from "node:stream/consumers";
 import type { Home } from "../../routing/regions/homes.ts";
 import { CliError, EXIT } from "../exit.ts";
+import { startOf } from "../files/input.ts";
 import { ifMissing } from "../files/partial-file.ts";
 import { readHomes } from "../homes.ts";
 import { namespaceText } from "../scope.ts";
@@ -12,7 +12,7 @@ import type { Session } from "../session.ts";
 import { readScope, type Scope } from "../shared/segments.ts";
 
 /** How an export in Wrangler's format begins if it has a key. */
-const BULK_START = '[\n{"key":';
+const BULK_START = /^\[\r?\n\{"key":/;
 
 /** Returns the scope of the export in `file`. Undefined: the file is missing, or is not in Halo's format. */
 export function scopeOfFile(file: string): Promise<Scope | undefined> {
@@ -23,7 +23,7 @@ export function scopeOfFile(file: string): Promise<Scope | undefined> {
 export async function refuseOtherScope(session: Session, file: string): Promise<void> {
   const { namespace } = session.options;
   // In Wrangler's format, --namespace selects the namespace of a KV binding, which is another one.
-  if ((await text(createReadStream(file, { end: BULK_START.length - 1 })).catch(ifMissing)) === BULK_START)
+  if (BULK_START.test((await startOf(file).catch(ifMissing)) ?? ""))
     throw otherScope(file, "KV data in Wrangler's format", `${namespaceText(namespace)} in Halo's`);
   const existing = await scopeOfFile(file);
   if (existing === undefined) return;

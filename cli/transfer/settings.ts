@@ -2,20 +2,21 @@
 // `halo-cache import --settings` writes them into the file that the cluster is deployed from, and `halo-cache import`
 // compares them with the cluster's.
 
-import { readFile } from "node:fs/promises";
 import path from "node:path";
-import { parseEnv } from "node:util";
 import { validate } from "../../common/validate.ts";
 import { isPortable, type SettingTexts, settingsToChange } from "../../settings/portable.ts";
 import { readSetting } from "../../settings/read.ts";
 import { settingsSchema } from "../../worker/admin/backup/format.ts";
 import { CliError, EXIT, usageError } from "../exit.ts";
-import { ifMissing, OWNER_ONLY, writeText } from "../files/partial-file.ts";
+import { OWNER_ONLY, writeText } from "../files/partial-file.ts";
 import { variablesOf } from "../init/requirements.ts";
 import { readEnvironment } from "../project/cf.ts";
 import { cfLines, isCf } from "../project/cf-lines.ts";
 import { editedText, findConfiguration, writeConfiguration } from "../project/configuration.ts";
+import { variablesIn } from "../project/env-files.ts";
 import { checkEnvironment, placeOf } from "../project/environments.ts";
+import { textOf } from "../project/files.ts";
+import { endOfLine } from "../project/list-text.ts";
 import type { Session } from "../session.ts";
 
 /**
@@ -93,7 +94,7 @@ function checkedSettings(exported: unknown): SettingTexts {
 async function writeVars(wanted: SettingTexts, file: string, environment: string | undefined): Promise<SettingTexts> {
   const configuration = await findConfiguration(file);
   if (configuration?.config === undefined)
-    throw new CliError(EXIT.failed, `${file} cannot be parsed: correct it first`);
+    throw new CliError(EXIT.failed, `${file} cannot be parsed: ${configuration?.problem}`);
   checkEnvironment(configuration.config, environment);
   const changed = settingsToChange(variablesOf(configuration.config, environment), wanted);
   const place = placeOf(configuration.config, environment, "vars");
@@ -106,15 +107,15 @@ async function writeVars(wanted: SettingTexts, file: string, environment: string
 
 /** Writes values without quotes, because `docker run --env-file` would take those as part of the value. */
 async function writeEnvFile(wanted: SettingTexts, file: string): Promise<SettingTexts> {
-  const text = (await readFile(file, "utf8").catch(ifMissing)) ?? "";
-  const changed = settingsToChange(parseEnv(text), wanted);
+  const text = (await textOf(file)) ?? "";
+  const changed = settingsToChange(variablesIn(text), wanted);
   // Refuses values that Compose and Docker read differently. Compose would replace `$HALO_TOKEN` in a value by the
   // token, and cut the value at ` #`. Docker would do neither.
   const unsafe = linesOf(changed).find((line) => /\$| #/.test(line));
   if (unsafe !== undefined) throw new CliError(EXIT.failed, `${file} is not changed: quote and add ${unsafe} yourself`);
-  const lines = text === "" ? [] : text.trimEnd().split("\n");
+  const lines = text === "" ? [] : text.trimEnd().split(/\r?\n/);
   const kept = lines.filter((line) => !Object.hasOwn(changed, line.split("=", 1)[0] ?? ""));
-  await writeText(file, [...kept, ...linesOf(changed), ""].join("\n"), text === "" ? OWNER_ONLY : undefined);
+  await writeText(file, [...kept, ...linesOf(changed), ""].join(endOfLine(text)), text === "" ? OWNER_ONLY : undefined);
   return changed;
 }
 

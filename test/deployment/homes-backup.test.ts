@@ -9,6 +9,7 @@ import { sweep } from "../support/effort.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { type Cluster, Platform } from "../support/platform/fixture.ts";
 import { clientOf, FOUR_HOMES, lose, valuesIn, writeNames } from "../support/platform/homes.ts";
+import { onWindows } from "../support/saved-files.ts";
 
 const USED = ["weur", "enam", "oc"] as const;
 let platform: Platform;
@@ -102,6 +103,22 @@ test("a file that is cut after any line is refused, and the export continues fro
     await rename(file, `${file}.partial`);
     expect((await exportTo("--resume")).stdout).toContain("3 entries of weur, enam, oc in");
   }
+  await importInto(target);
+  expect(await valuesIn(target, USED)).toEqual(USED);
+});
+
+test("an export that was saved on Windows without its last line break is restored, and a part of it is continued", async () => {
+  await exportTo();
+  const lines = onWindows(await readFile(file, "utf8")).split("\r\n");
+  const target = deploy(FOUR_HOMES.HALO_HOME);
+  for (let kept = 1; kept < lines.length - 1; kept++) {
+    await writeFile(file, lines.slice(0, kept).join("\r\n"));
+    expect(await importInto(target)).toMatchObject(refused(EXIT.failed, "nothing was sent"));
+    await rename(file, `${file}.partial`);
+    await exportTo("--resume");
+    expect(await importInto(source)).toMatchObject({ status: EXIT.ok });
+  }
+  await writeFile(file, lines.join("\r\n").trimEnd());
   await importInto(target);
   expect(await valuesIn(target, USED)).toEqual(USED);
 });

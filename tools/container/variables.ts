@@ -1,22 +1,20 @@
 // The settings in a container's environment. A secret may be in a file instead: HALO_TOKEN_FILE=/run/secrets/token.
 
-import { readFile } from "node:fs/promises";
 import { SETTING_NAMES } from "../../settings/read.ts";
 import { SETTINGS, type Setting } from "../../settings/table.ts";
 import { ConfigError } from "../local/config-error.ts";
+import { readText } from "../local/read-text.ts";
 
 /**
  * Returns the settings in the environment, and reads secrets from their files. Throws a `ConfigError` if a secret's
  * file cannot be read, or if the root token is given but empty.
  */
-export async function variablesOf(
-  environment: Readonly<Record<string, string | undefined>>,
-): Promise<Record<string, string>> {
+export function variablesOf(environment: Readonly<Record<string, string | undefined>>): Record<string, string> {
   const variables: Record<string, string> = {};
   for (const name of SETTING_NAMES) {
     const { isSecret }: Setting = SETTINGS[name];
     const file = isSecret === true ? environment[`${name}_FILE`] : undefined;
-    const value = file === undefined ? environment[name] : await secretIn(file, name);
+    const value = file === undefined ? environment[name] : secretIn(file, name);
     if (file !== undefined && environment[name] !== undefined) {
       throw new ConfigError(`${name} and ${name}_FILE are both set: remove one of them`);
     }
@@ -30,11 +28,12 @@ export async function variablesOf(
   return variables;
 }
 
-async function secretIn(file: string, name: string): Promise<string> {
+function secretIn(file: string, name: string): string {
   let text: string;
   try {
-    text = (await readFile(file, "utf8")).trim();
+    text = readText(file).trim();
   } catch (error) {
+    if (error instanceof ConfigError) throw new ConfigError(`${name}_FILE: ${error.message}`);
     const { code } = error as NodeJS.ErrnoException;
     throw new ConfigError(
       `${name}_FILE: cannot read ${file} (${code}): mount the secret there, readable for this user`,

@@ -1,6 +1,5 @@
 // Runs a local cluster under a profile of Cloudflare's platform. tools/platform/workerd/ imposes it.
 
-import { readFileSync } from "node:fs";
 import type { Endpoint } from "../../cli/local/running.ts";
 import { EDGE_REGION_VARIABLE } from "../../routing/regions/region.ts";
 import type { Profile } from "../../verification/platform-figures.ts";
@@ -15,6 +14,7 @@ import {
 import { PROFILE_NAMES, parseProfile, profileNamed } from "../platform/profiles.ts";
 import { type CheckedConfig, type ClusterOptions, clusterConfig } from "./cluster-options.ts";
 import { UsageError } from "./command.ts";
+import { readText } from "./read-text.ts";
 
 /** The file from which the build starts, in place of Halo's own Worker. */
 export const PLATFORM_MAIN = "tools/platform/workerd/entry.ts";
@@ -28,7 +28,7 @@ export function parsePlatform(text: string | undefined): Profile | undefined {
   const name = PROFILE_NAMES.find((known) => known === text);
   if (name !== undefined) return profileNamed(name);
   try {
-    return parseProfile(JSON.parse(readFileSync(text, "utf8")).profile);
+    return parseProfile(JSON.parse(readText(text)).profile);
   } catch (error) {
     const expected = `${PROFILE_NAMES.join(", ")}, or a file from \`halo-cache selftest --json\``;
     const reason = (error instanceof Error ? error.message : String(error)).replace(/\s+/g, " ");

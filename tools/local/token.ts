@@ -2,8 +2,9 @@
 // a restart.
 
 import { randomBytes } from "node:crypto";
-import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { mkdir, writeFile } from "node:fs/promises";
 import path from "node:path";
+import { readText } from "./read-text.ts";
 
 const TOKEN_BYTES = 24;
 
@@ -15,7 +16,7 @@ export function newToken(): string {
 export async function keptToken(directory: string): Promise<string> {
   const file = path.join(directory, "token");
   try {
-    const kept = (await readFile(file, "utf8")).trim();
+    const kept = readText(file).trim();
     if (kept !== "") return kept;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;

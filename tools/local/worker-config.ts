@@ -1,11 +1,12 @@
 // Reads the Worker's configuration from `wrangler.toml`, so that local clusters and deployments share it. Options of a
 // command override variables by name. Wrangler's own reader would add two seconds to every start.
 
-import { readFileSync } from "node:fs";
 import path from "node:path";
-import { getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
+import { readToml } from "../../cli/project/toml.ts";
 import { textOf } from "../../settings/read.ts";
+import { ConfigError } from "./config-error.ts";
 import { projectRoot } from "./project.ts";
+import { readText } from "./read-text.ts";
 
 /** The variable with the root token. Deployments set it as a secret. A local cluster passes its own token instead. */
 export const TOKEN_VARIABLE = "HALO_TOKEN";
@@ -34,11 +35,18 @@ interface WranglerConfig {
 
 export const CONFIG_FILE = path.join(projectRoot, "wrangler.toml");
 
+/** Returns the fields of a wrangler.toml. Throws a `ConfigError` if it is not text, or cannot be parsed. */
+export function readConfigFile(file: string = CONFIG_FILE): Readonly<Record<string, unknown>> {
+  const { config, problem } = readToml(readText(file));
+  if (config === undefined) throw new ConfigError(`${file} cannot be parsed: ${problem}`);
+  return config;
+}
+
 export function readWorkerConfig(
   overrides: Readonly<Record<string, string>> = {},
   configFile: string = CONFIG_FILE,
 ): WorkerConfig {
-  const config = getStaticTOMLValue(parseTOML(readFileSync(configFile, "utf8"))) as WranglerConfig;
+  const config = readConfigFile(configFile) as WranglerConfig;
   if (config.name === undefined || config.compatibility_date === undefined) {
     throw new Error("wrangler.toml: name and compatibility_date are needed");
   }

@@ -2,11 +2,9 @@
 // so no route, binding or cron trigger of that file reaches the trial. It also takes the account, if the user has set
 // one there, because `wrangler delete` reads that file.
 
-import { readFileSync } from "node:fs";
 import path from "node:path";
-import { getStaticTOMLValue, parseTOML } from "toml-eslint-parser";
 import { projectRoot } from "../local/project.ts";
-import { CONFIG_FILE } from "../local/worker-config.ts";
+import { readConfigFile } from "../local/worker-config.ts";
 
 const COPIED_FIELDS = ["account_id", "compatibility_date", "compatibility_flags", "minify", "keep_names", "migrations"];
 
@@ -16,7 +14,7 @@ export function trialVariables(home: string): Record<string, string> {
 }
 
 export function trialConfig(name: string, vars: Readonly<Record<string, string>>): object {
-  const own = Object.entries(getStaticTOMLValue(parseTOML(readFileSync(CONFIG_FILE, "utf8"))));
+  const own = Object.entries(readConfigFile());
   return {
     ...Object.fromEntries(own.filter(([field]) => COPIED_FIELDS.includes(field))),
     name,

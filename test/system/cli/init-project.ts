@@ -14,7 +14,7 @@ export async function createProject(config: object | string, files: Readonly<Rec
   const directory = await realpath(await mkdtemp(path.join(tmpdir(), "halo-init-")));
   onTestFinished(() => rm(directory, { recursive: true, force: true }));
   const at = (name: string) => path.join(directory, name);
-  const write = async (name: string, text: string) => {
+  const write = async (name: string, text: string | Uint8Array) => {
     await mkdir(path.dirname(at(name)), { recursive: true });
     await writeFile(at(name), text);
   };

@@ -72,10 +72,9 @@ describe("wrangler.jsonc", () => {
   test.each([
     ["wrangler.json", '{ "vars": { "A": "1" } }\r\n', '{ "vars": { "A": "2" } }\r\n'],
     ["wrangler.toml", 'vars.A = "1"\r\n', 'vars.A = "2"\r\n'],
-  ])("%s keeps the byte order mark of an editor, and the difference shows no line ends", (file, before, after) => {
-    const text = `\uFEFF${before}`;
-    expect(edited(file, text, [{ path: ["vars", "A"], value: "2" }])).toBe(`\uFEFF${after}`);
-    expect(difference({ file, before: text, after: `\uFEFF${after}` })).not.toContain("\r");
+  ])("%s keeps its line ends, and the difference shows no line ends", (file, before, after) => {
+    expect(edited(file, before, [{ path: ["vars", "A"], value: "2" }])).toBe(after);
+    expect(difference({ file, before, after })).not.toContain("\r");
   });
 
   test("keeps a comment in an empty list", () => {

@@ -2,6 +2,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { textsOf } from "../../../cli/files/input.ts";
 import { jsonItems } from "../../../cli/shared/json-items.ts";
 import { scaled } from "../../support/effort.ts";
 
@@ -11,7 +12,7 @@ async function itemsOf(text: string, chunkBytes = 1, charsMax = text.length): Pr
       yield rest.subarray(0, chunkBytes);
   }
   const items: unknown[] = [];
-  for await (const item of jsonItems(chunks(), charsMax)) items.push(item);
+  for await (const item of jsonItems(textsOf({ file: "items.json", read: chunks }), charsMax)) items.push(item);
   return items;
 }
 
@@ -28,5 +29,11 @@ test.each(["", "[", "[1,", "[1,]", "[,1]", "[1}", "[{]}", "[1 2]", '["]', "[][]"
   "%j is refused",
   (text) => expect(itemsOf(text)).rejects.toThrow(SyntaxError),
 );
+
+test("nesting is limited, above the deepest metadata that KV accepts", async () => {
+  const nested = (levels: number) => `${"[".repeat(levels)}${"]".repeat(levels)}`;
+  expect(await itemsOf(nested(1_000), 64)).toHaveLength(1);
+  await expect(itemsOf(nested(1_001), 64)).rejects.toThrow("it is nested more than 1000 levels deep");
+});
 
 test("the length of an item is limited", () => expect(itemsOf('["too long"]', 1, 5)).rejects.toThrow(RangeError));

@@ -2,10 +2,12 @@
 // altered.
 
 import { beforeAll, describe, expect, test } from "vitest";
-import { receivedSegment, type Segment, SegmentReader } from "../../../cli/shared/segments.ts";
+import { readScope, receivedSegment, type Segment, SegmentReader } from "../../../cli/shared/segments.ts";
+import { NOT_TEXT } from "../../../common/file-text.ts";
 import { ALL_NAMESPACES, storedKey } from "../../../common/keys/keyspace.ts";
 import { exportSegment } from "../../../worker/admin/backup/exporter.ts";
 import { sealedSegment } from "../../../worker/admin/backup/segment-lines.ts";
+import { HARMLESS, NOT_UTF8, onWindows } from "../../support/saved-files.ts";
 import { NOW_MS, StoreClient } from "../worker/store-client.ts";
 
 const SCOPE = { cluster: "tag", namespace: ALL_NAMESPACES, prefix: "" };
@@ -23,9 +25,9 @@ beforeAll(async () => {
 });
 
 const lines = () => text.split(/(?<=\n)/);
-const streamOf = (file: string) => new Blob([file]).stream();
+const streamOf = (file: string | Uint8Array<ArrayBuffer>) => new Blob([file]).stream();
 
-async function scanOf(file: string) {
+async function scanOf(file: Parameters<typeof streamOf>[0]) {
   const reader = new SegmentReader();
   const segments: Segment[] = [];
   for await (const segment of reader.segments(streamOf(file))) segments.push(segment);
@@ -46,7 +48,30 @@ describe("a file of an export", () => {
     await expect(new SegmentReader().segments(failing).next()).rejects.toThrow("EIO");
   });
 
-  test.each([1, 100, 5_000])("is faulty if its last %i bytes are missing", async (missing) => {
+  test.each(HARMLESS)("with %s has its scope, and the lines that were exported", async (_name, save) => {
+    const { segments, fault, bytes } = await scanOf(save(text));
+    expect([fault, bytes]).toEqual([undefined, Buffer.byteLength(save(text))]);
+    expect(Buffer.concat(segments.flatMap((each) => each.lines)).toString()).toBe(text);
+    expect(await readScope(streamOf(save(text)))).toEqual(await readScope(streamOf(text)));
+  });
+
+  test.each(NOT_UTF8)("in %s is refused for its encoding", async (_name, save) => {
+    expect((await scanOf(save(text.replace("from-here", "fröm-here")))).fault).toBe(`line 1 ${NOT_TEXT}`);
+  });
+
+  test("is truncated wherever its last line is cut, also with CRLF or within a character", async () => {
+    const whole = onWindows(text).trimEnd();
+    for (let length = whole.lastIndexOf("\n"); length < whole.length; length++)
+      expect((await scanOf(whole.slice(0, length))).fault).toMatch(/truncated/);
+    expect((await scanOf(Buffer.from(`${lines()[0]}{"key":"ä`).subarray(0, -1))).fault).toMatch(/truncated/);
+  });
+
+  test("is faulty if a line is nested too deeply", async () => {
+    const deep = text.replace('"from-here"', `${"[".repeat(50_000)}${"]".repeat(50_000)}`);
+    expect((await scanOf(deep)).fault).toBe("line 1 is nested more than 100 levels deep");
+  });
+
+  test.each([2, 100, 5_000])("is faulty if its last %i bytes are missing", async (missing) => {
     expect((await scanOf(text.slice(0, -missing))).fault).toMatch(/truncated/);
   });
 

@@ -6,9 +6,11 @@ import path from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { haloKV } from "../../../client/kv/index.ts";
 import type { HaloRequest } from "../../../client/wire/transport.ts";
+import { NOT_TEXT } from "../../../common/file-text.ts";
 import { createTestHalo } from "../../../testing/test-halo.ts";
 import { projectRoot } from "../../../tools/local/project.ts";
 import { halo as command } from "../../support/cli.ts";
+import { NOT_UTF8 } from "../../support/saved-files.ts";
 
 const ORIGIN = "https://halo.example";
 const now = () => Math.floor(Date.now() / 1_000);
@@ -73,6 +75,25 @@ test("an import names --mode overwrite only after it has skipped keys", async ()
   ]);
   expect((await load(items, "--mode", "overwrite")).stderr).not.toContain("--mode");
   expect(await kv.get("price")).toBe("new");
+});
+
+test.each(NOT_UTF8)("a file in %s is refused by name, wherever its first accented letter is", async (_name, save) => {
+  const { file, run, kv } = await setUp();
+  for (const value of ["", "x".repeat(300_000)]) {
+    await writeFile(
+      file,
+      save(JSON.stringify([{ key: "first", value }, ...["Bär", "Bür"].map((key) => ({ key, value }))])),
+    );
+    expect((await run("import", file)).stderr).toContain(`${file} ${NOT_TEXT}`);
+  }
+  expect((await kv.list()).keys).toEqual([]);
+});
+
+test("metadata that is nested too deeply is refused, with the number of its item", async () => {
+  const { load } = await setUp();
+  const metadata = `${"[".repeat(50_000)}${"]".repeat(50_000)}`;
+  const { stderr } = await load(`[{"key":"a","value":""},{"key":"b","value":"","metadata":${metadata}}]`);
+  expect(stderr).toContain("item 1: it is nested more than 1000 levels deep; nothing was sent");
 });
 
 test("an import takes a byte order mark, as Wrangler does, and the expiry of an export after 2038", async () => {

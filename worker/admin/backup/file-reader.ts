@@ -5,6 +5,7 @@
 // previous segment ended. A file without its last `end` line is truncated.
 
 import type * as z from "zod/mini";
+import { NOT_TEXT } from "../../../common/file-text.ts";
 import { validate } from "../../../common/validate.ts";
 import { excessOfJson } from "../../http/json-shape.ts";
 import {
@@ -24,6 +25,8 @@ import {
   IMPORT_SEGMENT_BYTES_MAX,
   kindOfLine,
   LINE_BYTES_MAX,
+  type Line,
+  LineDecoder,
   SegmentDigest,
 } from "./segment-lines.ts";
 
@@ -42,12 +45,12 @@ export interface Segment {
 const UNREADABLE = {
   too_long: `is longer than ${LINE_BYTES_MAX} bytes`,
   broken: "did not arrive: the body broke off",
+  cut: "is incomplete: the file is cut",
+  not_text: NOT_TEXT,
 } as const;
 
 /** The most JSON members in one line. An entry with all fields and tags has fewer than 100. */
 const LINE_MEMBERS_MAX = 1_000;
-
-const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 export class FileReader {
   /** What is wrong with the file, if the generator has ended early. */
@@ -60,8 +63,11 @@ export class FileReader {
 
   /** Returns the segments of the file. Ends at the end of the file, or at the first fault. */
   async *segments(body: ReadableStream<Uint8Array>): AsyncGenerator<Segment, void> {
-    for await (const line of linesOf(body, LINE_BYTES_MAX)) {
+    const decoder = new LineDecoder();
+    for await (const saved of linesOf(body, LINE_BYTES_MAX)) {
       this.#line += 1;
+      const line = typeof saved === "string" ? saved : decoder.decode(saved);
+      if (line === "blank") continue;
       const segment = typeof line === "string" ? this.#refuse(UNREADABLE[line]) : await this.#take(line);
       if (this.fault !== undefined) return;
       if (segment !== undefined) yield segment;
@@ -70,11 +76,9 @@ export class FileReader {
     else if (this.#lastEnd === undefined) this.#refuse("is missing: the file is empty");
   }
 
-  async #take(bytes: Uint8Array): Promise<Segment | undefined> {
+  async #take({ text, bytes }: Line): Promise<Segment | undefined> {
     const excess = excessOfJson(bytes, LINE_MEMBERS_MAX);
     if (excess !== undefined) return this.#refuse(excess);
-    const text = textOf(bytes);
-    if (text === undefined) return this.#refuse("is cut, or is not UTF-8");
     const kind = kindOfLine(text);
     if (this.#header === undefined) {
       if (kind !== "header") return this.#refuse("is not the header of an export");
@@ -146,16 +150,6 @@ export class FileReader {
 function issueOf(error: z.core.$ZodError): string {
   const [issue] = error.issues;
   return `${issue?.path.join(".") ?? ""}: ${issue?.message ?? "not acceptable"}`.slice(0, 200).toWellFormed();
-}
-
-/** Returns the text without its newline, or undefined if the line has no newline or is not UTF-8. */
-function textOf(bytes: Uint8Array): string | undefined {
-  try {
-    const text = decoder.decode(bytes);
-    return text.endsWith("\n") ? text.slice(0, -1) : undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 function jsonOf(text: string): unknown {

@@ -1,6 +1,8 @@
 // Pure. Recognises the lines of an export file (format.ts) and computes the digest over them. The schemas are in
 // another file, so that the CLI can check a file without loading zod.
 
+import { fileDecoder, fileText } from "../../../common/file-text.ts";
+
 /** Version 2 has the field `evictable`. A file may have segments of both versions, if its export was resumed. */
 export const FORMAT_VERSION = 2;
 
@@ -16,6 +18,8 @@ export const IMPORT_SEGMENT_BYTES_MAX = 4 * 1024 * 1024;
 const HEADER_START = '{"halo":"export"';
 const END_START = '{"type":"end"';
 const DIGEST_PREFIX = ',"sha256":"';
+/** The length of an `end` line from DIGEST_PREFIX on: 64 hexadecimal digits and `"}` follow. */
+const SEAL_CHARS = DIGEST_PREFIX.length + 66;
 
 export type LineKind = "header" | "end" | "content";
 
@@ -29,6 +33,46 @@ export function kindOfLine(text: string): LineKind {
 }
 
 const encoder = new TextEncoder();
+
+/** The most blank lines in a row that are skipped. Without a limit, each byte of a body could cost the time of a line. */
+const BLANK_LINES_MAX = 100;
+const [NEWLINE, OPEN_OBJECT] = [0x0a, 0x7b];
+
+/** A line as the export wrote it. */
+export interface Line {
+  /** The text, without the newline. */
+  readonly text: string;
+  /** The bytes that the digest covers, with the newline. */
+  readonly bytes: Uint8Array;
+}
+
+/** Whether a line from `linesOf` has its newline. Only the last line of a file can lack it. */
+export function isEnded(saved: Uint8Array): boolean {
+  return saved.at(-1) === NEWLINE;
+}
+
+/**
+ * Reads the lines of one file, and undoes what editors and shells do to them: a byte order mark, CRLF, blank lines, and
+ * the loss of the last newline. None of these can be a part of the data, because JSON escapes line breaks.
+ */
+export class LineDecoder {
+  #blankLines = 0;
+
+  /** Decodes a line from `linesOf`. The caller skips a `blank` one. `cut`: the file ends within the line. */
+  decode(saved: Uint8Array): Line | "blank" | "cut" | "not_text" {
+    const whole = fileText(saved);
+    // A cut may fall within a character.
+    if (whole === undefined) return isEnded(saved) || fileDecoder()(saved, false) === undefined ? "not_text" : "cut";
+    const unended = isEnded(saved) ? whole.slice(0, -1) : whole;
+    const text = unended.endsWith("\r") ? unended.slice(0, -1) : unended;
+    this.#blankLines = /^[ \t]*$/.test(text) ? this.#blankLines + 1 : 0;
+    if (this.#blankLines > 0 && this.#blankLines <= BLANK_LINES_MAX) return "blank";
+    if (!isEnded(saved) && (kindOfLine(text) !== "end" || !text.slice(-SEAL_CHARS).startsWith(DIGEST_PREFIX)))
+      return "cut";
+    const isAsWritten = saved[0] === OPEN_OBJECT && whole.endsWith("}\n");
+    return { text, bytes: isAsWritten ? saved : encoder.encode(`${text}\n`) };
+  }
+}
 
 /** The digest of one segment. */
 export class SegmentDigest {

@@ -3,6 +3,7 @@
 import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { NOT_TEXT } from "../../../../common/file-text.ts";
 import { partKey, storedKey } from "../../../../common/keys/keyspace.ts";
 import { indexKeyOf } from "../../../../common/keys/listing.ts";
 import { slotOf } from "../../../../routing/slots.ts";
@@ -19,6 +20,7 @@ import { targetIn } from "../../../../worker/http/key-target.ts";
 import { encodeCursor } from "../../../../worker/v1/schemas/cursor.ts";
 import { scaled } from "../../../support/effort.ts";
 import { ManualClock } from "../../../support/manual-clock.ts";
+import { HARMLESS, NOT_UTF8 } from "../../../support/saved-files.ts";
 import { NOW_MS, StoreClient } from "../store-client.ts";
 import {
   bytes,
@@ -254,10 +256,28 @@ describe("segments", () => {
   });
 });
 
+describe("a file that was saved again", () => {
+  test.each(HARMLESS)("with %s is imported", async (_name, save) => {
+    const { problem, stored } = await imported(new StoreClient(), save(await segment(filled(3))));
+    expect([problem, stored]).toEqual([undefined, 3]);
+  });
+
+  test.each(NOT_UTF8)("in %s is refused for its encoding", async (_name, save) => {
+    const text = (await segment(filled(3))).replace('"cluster":"', '"cluster":"ä');
+    const { problem, stored } = await imported(new StoreClient(), save(text));
+    expect([problem?.detail, stored]).toEqual([expect.stringContaining(`line 1 ${NOT_TEXT}`), 0]);
+  });
+
+  test("is not read on through endless blank lines", async () => {
+    const { problem } = await imported(new StoreClient(), "\n".repeat(10_000));
+    expect(problem?.detail).toContain("line 101 is not the header");
+  });
+});
+
 describe("a file that is not whole", () => {
   test("is refused if it is truncated, and no line of the truncated segment is stored", async () => {
     const text = await segment(filled(3));
-    for (let length = 0; length < text.length; length += 1) {
+    for (let length = 0; length < text.trimEnd().length; length += 1) {
       const target = new StoreClient();
       const { problem, stored } = await imported(target, text.slice(0, length));
       expect([problem?.slug, stored, target.entries.size]).toEqual(["malformed-import", 0, 0]);
