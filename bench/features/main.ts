@@ -34,6 +34,7 @@ function aim(job: string, title: string, most: number, of: (costs: Costs) => num
 }
 
 const larger = (name: keyof Cost) => (costs: Costs) => costs[1][name];
+const growth = (name: keyof Cost) => (costs: Costs) => costs[1][name] / costs[0][name];
 const largerRatio = (costs: Costs) => ratio(costs[1]);
 
 const LARGE_GET =
@@ -45,16 +46,17 @@ const LARGE_SET =
 const COLD_GETS =
   "Two fifths of the time go to reading blocks, because SQLite loads a row of eight blocks to return one. " +
   "Smaller rows would raise the price of writes, so nothing was changed.";
+const APPENDS = "Each append copies the whole value, so the work is still quadratic.";
 
 const AIMS = [
-  aim("get_after_set_many", "`get` after a `setMany` of 1,000: queries", 5, larger("queries")),
+  aim("get_after_set_many", "`get` after a `setMany` of 1,000: queries ÷ after one of 100", 1, growth("queries")),
   aim("import_wrangler_10k", "import of 300 values of 10 kB: simulated ms", 1_000, larger("ms")),
   aim("import_wrangler_100k", "import of 30 values of 100 kB: simulated ms", 1_000, larger("ms")),
   aim("keyv_set_many", "Keyv's `setMany` of 1,000: calls", 2, larger("calls")),
   aim("unstorage_set_items", "unstorage's `setItems` of 1,000: calls", 2, larger("calls")),
   aim("get_many_large", "`getMany` of 1,000 values of 25 kB: calls", 11, larger("calls")),
   aim("kv_bulk_get_large", "KV's bulk `get` of 100 values of 240 kB: calls", 11, larger("calls")),
-  aim("batch_appends", "500 appends to one key: CPU ÷ 50 appends", 15, ([usual, large]) => large.haloMs / usual.haloMs),
+  aim("batch_appends", "500 appends to one key: CPU ÷ 50 appends", 15, growth("haloMs"), APPENDS),
   aim("large_json", "`get` of 16 MB as JSON: CPU ÷ Miniflare's KV", 3, largerRatio, LARGE_GET),
   aim("large_text", "`get` of 16 MB as text: CPU ÷ Miniflare's KV", 3, largerRatio, LARGE_GET),
   aim("large_bytes", "`get` of 16 MB as bytes: CPU ÷ Miniflare's KV", 3, largerRatio, LARGE_GET),
