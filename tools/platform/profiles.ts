@@ -15,6 +15,18 @@ export const CACHE_MATCH_MS = 3;
  */
 export const HAS_CACHE_ON_WORKERS_DEV: boolean = false;
 
+/** The pending timers of one object. One more `setTimeout` throws (workerd, io/io-timers.h). */
+export const TIMERS_MAX = 10_000;
+
+/**
+ * Whether the statement fails once the day's rows written are used up. The check of the quota is not told whether a statement
+ * writes (workerd, util/sqlite.c++), and users have seen it refuse a `CREATE TABLE IF NOT EXISTS` without effect. One report
+ * names a read too. The model serves reads, as the pricing page promises.
+ */
+export function needsWriteQuota(query: string): boolean {
+  return !/^\s*SELECT/i.test(query);
+}
+
 /** The messages of the errors that production throws. */
 export const PLATFORM_ERRORS = {
   callDepth: "Subrequest depth limit exceeded. This request recursed through Workers too many times.",
@@ -30,6 +42,9 @@ export const PLATFORM_ERRORS = {
   /** The body of a reply with status 429. The Worker does not run. */
   workerRequests: "error code: 1027",
   codeUpdated: "Durable Object reset because its code was updated.",
+  storageReset:
+    "Internal error in Durable Object storage caused object to be reset; reference = 0a1b2c3d4e5f6g7h8i9j0k1l",
+  timers: "You have exceeded the number of active timeouts you may set.",
   connectionLost: "Network connection lost.",
 } as const;
 

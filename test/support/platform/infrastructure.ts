@@ -55,6 +55,11 @@ export class Infrastructure {
   hangMs = HANG_MS_MAX;
   /** A message that is sent before this time starts on its way only then. */
   heldUntilMs = Number.NEGATIVE_INFINITY;
+  /**
+   * Whether an object leaves memory `evictAfterMs` after its last incoming call, although timers or `waitUntil` are pending.
+   * So it does in workerd, and on Cloudflare before the compatibility date 2026-10-01.
+   */
+  evictsPendingWork = false;
   /** How far a machine's clock is ahead, by the time since the start. It may change by a few percent of that time. */
   offsetOf = (machine: string): ((atMs: number) => number) => {
     const offsetMs = this.#skewMs && this.random.fork(machine).between(0, this.#skewMs);

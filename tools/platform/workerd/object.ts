@@ -1,5 +1,6 @@
 // The Durable Object that workerd runs in place of one of Halo's. It starts Halo's object after production's start time,
-// and passes calls on to it. Hibernation is workerd's own: after ten idle seconds, as in production.
+// and passes calls on to it. Hibernation is workerd's own: after ten idle seconds, as in production. So are the limit
+// on timers, and eviction: 70 to 140 s after the last incoming event, even if timers or `waitUntil` are pending.
 
 import { DurableObject } from "cloudflare:workers";
 import { PLATFORM_ERRORS } from "../profiles.ts";

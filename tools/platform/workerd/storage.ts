@@ -1,6 +1,6 @@
 // Imposes production's write time, size limit and row quotas on an object's real storage, by replacing its methods.
 
-import { PLATFORM_ERRORS } from "../profiles.ts";
+import { needsWriteQuota, PLATFORM_ERRORS } from "../profiles.ts";
 import type { ObjectRecord } from "./account.ts";
 import type { Context } from "./context.ts";
 
@@ -24,15 +24,11 @@ export function imposeOnStorage(storage: DurableObjectStorage, context: Context,
   limitSize();
   Object.assign(sql, {
     exec(query: string, ...bindings: unknown[]) {
-      if (/^\s*SELECT/i.test(query)) return meter.select(() => exec(query, ...bindings));
-      const change = () => {
-        const cursor = exec(query, ...bindings);
-        if (cursor.rowsWritten > 0 || /^\s*DROP/i.test(query)) meter.write(cursor.rowsWritten);
-        return cursor;
-      };
-      // If the write quota is used up, runs the statement in a transaction, which rolls a refused write back. Only
-      // running a statement shows whether it writes.
-      return meter.mayWrite ? change() : storage.transactionSync(change);
+      if (!needsWriteQuota(query)) return meter.select(() => exec(query, ...bindings));
+      meter.assertMayWrite();
+      const cursor = exec(query, ...bindings);
+      if (cursor.rowsWritten > 0 || /^\s*DROP/i.test(query)) meter.write(cursor.rowsWritten);
+      return cursor;
     },
   });
   Object.assign(kv, {
@@ -70,13 +66,12 @@ class RowMeter {
     this.#record = record;
   }
 
-  get mayWrite(): boolean {
-    return !this.#context.account.quotas.isUsedUp("rowsWrittenPerDay");
+  assertMayWrite(): void {
+    if (this.#context.account.quotas.isUsedUp("rowsWrittenPerDay")) throw new Error(PLATFORM_ERRORS.rowsWritten);
   }
 
   write(rows: number): void {
     const { account, event } = this.#context;
-    if (!this.mayWrite) throw new Error(PLATFORM_ERRORS.rowsWritten);
     account.quotas.charge("rowsWrittenPerDay", rows);
     // The writes of one event are confirmed together.
     if (event !== this.#lastWriteEvent) this.#context.closeGateUntil(account.confirmedAtMs(this.#record));
@@ -101,6 +96,7 @@ class RowMeter {
   /** Returns `method`, charged as one row written. */
   writing<Args extends unknown[], Result>(method: Method<Args, Result>): Method<Args, Result> {
     return (...args) => {
+      this.assertMayWrite();
       this.write(1);
       return method(...args);
     };
