@@ -11,9 +11,20 @@
 
 import type { MeteredSql } from "./metered-sql.ts";
 
-export const META_SCHEMA = `
-  CREATE TABLE IF NOT EXISTS meta (name TEXT PRIMARY KEY, value TEXT NOT NULL, checksum INTEGER NOT NULL) WITHOUT ROWID;
-`;
+/**
+ * Creates the table `meta` in a new replica. In any other replica, it only reads, and no rows. Once the day's rows are
+ * used up, Cloudflare refuses even a `CREATE TABLE IF NOT EXISTS` that would change nothing.
+ */
+export function ensureMetaTable(sql: MeteredSql): void {
+  try {
+    sql.exec("SELECT 1 FROM meta LIMIT 0").toArray();
+  } catch (error) {
+    if (!String(error).includes("no such table: meta")) throw error;
+    sql.exec(
+      "CREATE TABLE IF NOT EXISTS meta (name TEXT PRIMARY KEY, value TEXT NOT NULL, checksum INTEGER NOT NULL) WITHOUT ROWID",
+    );
+  }
+}
 
 /** Numbers of the existing tables whose names are `prefix` and a number, in ascending order. */
 export function numberedTables(sql: MeteredSql, prefix: string): number[] {

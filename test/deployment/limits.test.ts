@@ -4,7 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { op } from "../../client/index.ts";
 import { READS_MIN } from "../../durable/shard/reads/region-reads.ts";
-import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
+import { needsWriteQuota, PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { sweep } from "../support/effort.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
 import { HIBERNATE_AFTER_MS, type ObjectHost } from "../support/platform/object-host.ts";
@@ -34,7 +34,7 @@ function beforeStatements(
 /** Returns a function that resets the quota. */
 function useUpQuota(cluster: Cluster): () => void {
   beforeStatements(cluster, (_, query) => {
-    if (/^\s*(INSERT|DELETE|DROP|CREATE TABLE (?!IF))/.test(query)) throw new Error(PLATFORM_ERRORS.rowsWritten);
+    if (needsWriteQuota(query)) throw new Error(PLATFORM_ERRORS.rowsWritten);
   });
   return () => beforeStatements(cluster, () => {});
 }

@@ -22,7 +22,7 @@ const NEXT = releaseWith(...NEXT_RELEASE_EDITS);
 const FINALIZED = releaseWith(
   withFormats(6, 6),
   ["return hashBytes(data, place +", "return hashBytes(data, 1 + place +"],
-  ["CREATE TABLE IF NOT EXISTS meta", "CREATE TABLE IF NOT EXISTS later (id INTEGER); CREATE TABLE IF NOT EXISTS meta"],
+  ["SELECT 1 FROM meta LIMIT 0", "CREATE TABLE IF NOT EXISTS later (id INTEGER); SELECT 1 FROM meta LIMIT 0"],
 );
 
 /** Releases that break the rules: for a key with "next", their leaders log what this release does not know. */

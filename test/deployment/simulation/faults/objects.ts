@@ -17,7 +17,7 @@ const REFUSALS = {
   full: [/^\s*(INSERT INTO (?!meta)|CREATE TABLE (?!IF))/, PLATFORM_ERRORS.databaseFull],
   read_only: [/^\s*(INSERT|UPDATE|REPLACE)/, PLATFORM_ERRORS.databaseFull],
   broken: [/^\s*(INSERT|UPDATE|REPLACE)/, "disk I/O error: SQLITE_IOERR"],
-  quota: [/^\s*(INSERT|UPDATE|REPLACE)/, PLATFORM_ERRORS.rowsWritten],
+  quota: [/^\s*(INSERT|UPDATE|REPLACE|CREATE)/, PLATFORM_ERRORS.rowsWritten],
 } as const;
 
 export const OBJECT_FAULTS = {
