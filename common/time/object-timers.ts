@@ -15,6 +15,7 @@
 //
 // A timer that bypasses this class would hold the clock back unnoticed. biome.json forbids such timers in `durable/`.
 
+import { BoundedTimers } from "./bounded-timers.ts";
 import type { ReplicaTimers } from "./port.ts";
 
 /** The shortest delay. A timer of 0 ms would be overdue at once, and run before the events that it should yield to. */
@@ -30,7 +31,7 @@ interface Timer {
 export class ObjectTimers implements ReplicaTimers {
   readonly #platform: ReplicaTimers;
   readonly #mapError: (error: unknown) => unknown;
-  /** The timers that are set on the platform. */
+  /** The timers that are set on the platform, or wait for it in bounded-timers.ts. */
   readonly #pending = new Set<Timer>();
   /** No pending timer is due before this time. */
   #earliestMs = Number.POSITIVE_INFINITY;
@@ -38,7 +39,7 @@ export class ObjectTimers implements ReplicaTimers {
   /** `platform`: the runtime's own clock and timers. Nothing else in the object may use them. */
   constructor(platform: ReplicaTimers, mapError = (error: unknown) => error) {
     this.#mapError = mapError;
-    this.#platform = platform;
+    this.#platform = new BoundedTimers(platform);
   }
 
   now(): number {
