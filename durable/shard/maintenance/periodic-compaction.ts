@@ -21,9 +21,15 @@ import type { Removals } from "./removals.ts";
 const IN_DOUBT_MS = 3_600_000;
 /** How often a step checks whether it may reply. */
 const POLL_MS = 50;
+/**
+ * How often a collection or rewrite asks for an incoming event. Without one, the platform evicts the object after 70 s,
+ * and may reset it after 30 s of CPU time. The interval is far shorter, because the clock of a chain of timers counts
+ * only their pauses (object-timers.ts). So 2 s are 400 steps of a merge, however long these take.
+ */
+export const KEEP_ALIVE_MS = 2_000;
 
 type PeriodicCompactionDeps = FullCollectionDeps &
-  Ports<"timers"> &
+  Ports<"timers" | "keepAlive"> &
   Services<"isReadReplica" | "driver" | "background"> & {
     readonly checkpoints: Checkpoints;
     readonly removals: Removals;
@@ -38,7 +44,8 @@ export class PeriodicCompaction {
   dueMs = Number.POSITIVE_INFINITY;
   /** When the last collection was last seen running. */
   #collectingMs = Number.NEGATIVE_INFINITY;
-  #idle: PromiseWithResolvers<void> | undefined;
+  /** When the running work began or last asked for an event. Undefined if none is running. */
+  #keptAliveMs: number | undefined;
 
   constructor(deps: PeriodicCompactionDeps) {
     this.#deps = deps;
@@ -46,12 +53,6 @@ export class PeriodicCompaction {
 
   get #isWorking(): boolean {
     return this.#collection !== undefined || this.#deps.checkpoints.isRewriting;
-  }
-
-  /** Resolves when the running collection or rewrite has ended. Undefined if none is running. */
-  get work(): Promise<void> | undefined {
-    if (this.#isWorking) this.#idle ??= Promise.withResolvers();
-    return this.#idle?.promise;
   }
 
   /**
@@ -134,9 +135,18 @@ export class PeriodicCompaction {
   turnEnded(nowMs: number): void {
     if (this.#collection !== undefined) this.#collectingMs = nowMs;
     this.#continueCollection(nowMs);
-    if (this.#isWorking) return;
-    this.#idle?.resolve();
-    this.#idle = undefined;
+    this.#keepAlive(nowMs);
+  }
+
+  /** Sets no timer, so work that has ended or is stuck without turns lets the object hibernate. */
+  #keepAlive(nowMs: number): void {
+    // A collection may wait at a storage limit until midnight, while reads cause turns.
+    const isRunning = this.#isWorking && this.#deps.driver.limit === undefined;
+    this.#keptAliveMs = isRunning ? (this.#keptAliveMs ?? nowMs) : undefined;
+    // The clock may have been set back.
+    if (Math.abs(nowMs - (this.#keptAliveMs ?? nowMs)) < KEEP_ALIVE_MS) return;
+    this.#keptAliveMs = nowMs;
+    this.#deps.ports.keepAlive?.();
   }
 
   #continueCollection(nowMs: number): void {
