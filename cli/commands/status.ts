@@ -172,6 +172,9 @@ export function summaryOf(view: ClusterView): readonly Pair[] {
     ["replicas", reachableText(view)],
     ["cluster", `${cluster}, version ${version}`],
   ];
+  // Cloudflare's support needs the reference, and the fault may be over before the user asks again with --verbose.
+  const referenced = replicasOf(view).find(({ error }) => error?.includes("; reference = "))?.error;
+  if (referenced) pairs.push(["error", referenced]);
   if (slotsOf([...moves.pending, ...moves.cancelled]) > 0) pairs.push(["moving", "the keys are being redistributed"]);
   if (background.paused) pairs.push(["background", "paused"]);
   return pairs;

@@ -27,6 +27,8 @@ const ADVICE: Readonly<Record<keyof typeof ERRORS, string>> = {
   duration: QUOTA,
   workerRequests: RUNBOOK,
   codeUpdated: RUNBOOK,
+  storageReset: RUNBOOK,
+  timers: RUNBOOK,
   connectionLost: RUNBOOK,
   unknown: RUNBOOK,
 };
@@ -92,6 +94,15 @@ test.each([
     expect(INTERVENTION.test(found.advice)).toBe(error === "connectionLost");
   }),
 );
+
+test("`status` and `doctor` show the reference of a storage fault, which Cloudflare's support needs", () =>
+  withCluster(THREE, async (cluster) => {
+    await cluster.halo.set("key", 1);
+    failCalls(cluster, isSecond, Object.assign(new Error(ERRORS.storageReset), { durableObjectReset: true }));
+    for (const args of [["status"], ["status", "--verbose"]])
+      expect((await cluster.time.until(runCli(cluster, args))).stdout).toContain(ERRORS.storageReset);
+    expect((await doctor(cluster)).text).toContain(ERRORS.storageReset);
+  }));
 
 test("a replica that a health check has found overloaded is not to be replaced", () =>
   withCluster(THREE, async (cluster) => {

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { classifyTransportError } from "../../../../worker/shards/transport-errors.ts";
+import { PLATFORM_ERRORS } from "../../../../tools/platform/profiles.ts";
+import { classifyTransportError, platformMessageOf } from "../../../../worker/shards/transport-errors.ts";
 
 const withFlags = (message: string, flags: Record<string, unknown>) => Object.assign(new Error(message), flags);
 
@@ -15,7 +16,14 @@ const SHED = [
   "Your account is generating too much load on Durable Objects. Please back off and try again later.",
 ];
 const quota = (name: string) => `Exceeded allowed ${name} in Durable Objects free tier.`;
-const LISTED = [...SHED, quota("volume of requests"), quota("duration")];
+const { objectCalls, spendingLimit, storageReset, subrequests } = PLATFORM_ERRORS;
+const LISTED = [...SHED, quota("volume of requests"), quota("duration"), objectCalls, spendingLimit, subrequests];
+const NOT_CONNECTED = [
+  "connect(): Connection refused",
+  "connection refused",
+  "connect ECONNREFUSED 127.0.0.1:8787",
+  'Worker "halo-weur" not found. Make sure it is running locally.',
+];
 const UNLISTED = [
   "",
   "Durable Object is overloaded.",
@@ -26,7 +34,10 @@ const UNLISTED = [
   "Network connection lost.",
   quota("rows written"),
   quota("rows read"),
-  ...LISTED.map((message) => `a call of the object failed: ${message}`),
+  storageReset,
+  'halo: no entry for "logs/connection refused"',
+  'Worker "a" has failed, because the key "b" not found',
+  ...[...LISTED, ...NOT_CONNECTED].map((message) => `a call of the object failed: ${message}`),
 ];
 
 describe.each(COMBINATIONS)("with the flags %o", (flags) => {
@@ -35,7 +46,20 @@ describe.each(COMBINATIONS)("with the flags %o", (flags) => {
 
   it("only a listed message of the platform, without a reset, proves that the call never ran", () => {
     expect(neverRan([...LISTED, ...UNLISTED])).toEqual(flags.durableObjectReset || flags.remote ? [] : LISTED);
-    expect(neverRan(["connect(): Connection refused"])).toHaveLength(flags.durableObjectReset ? 0 : 1);
+    expect(neverRan(NOT_CONNECTED)).toEqual(flags.durableObjectReset ? [] : NOT_CONNECTED);
+  });
+
+  it("a fault of the platform is quoted with its reference", () => {
+    const causes = ["in Durable Object storage write", "while starting up Durable Object storage"];
+    const resets = causes.map((cause) => `Internal error ${cause} caused object to be reset; reference = k3v9q2`);
+    for (const message of [storageReset, ...resets, "internal error; reference = k3v9q2"])
+      expect(platformMessageOf(withFlags(message, flags))).toBe(message);
+  });
+
+  it("an object's error that only resembles one is not quoted", () => {
+    const mayBeOwn = flags.remote || flags.durableObjectReset;
+    for (const message of [`no entry for "${storageReset}"`, 'internal error in "user:7"; reference = k3v9q2'])
+      expect(platformMessageOf(withFlags(message, flags))).toBe(mayBeOwn ? undefined : message);
   });
 
   it("every exhausted quota is recognized, and a reset is never taken for overload", () => {
