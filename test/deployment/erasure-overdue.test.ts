@@ -6,6 +6,7 @@ import { op } from "../../client/index.ts";
 import { unpack } from "../../durable/wire/codec.ts";
 import type { StepRequest } from "../../durable/wire/transaction-step.ts";
 import { readReplicaIn } from "../../routing/topology/read-replicas.ts";
+import { PLATFORM_ERRORS } from "../../tools/platform/profiles.ts";
 import { IS_FULL_EFFORT } from "../support/effort.ts";
 import { runCli } from "../support/platform/cli.ts";
 import { damage } from "../support/platform/damage.ts";
@@ -111,6 +112,26 @@ test("paused background work is named", () =>
     await passDays(cluster, 15, () => cluster.operator.send("POST", "/admin/v1/background", '{"paused":true}'));
     const advice = `run \`npx halo-cache resume\`; ${RUNBOOK}`;
     expect(await erasure(cluster)).toMatchObject(warning(/ago: background work is paused$/, advice));
+    await expectToCatchUp(cluster);
+  }));
+
+test("a database that is too full for its rewrite is named", () =>
+  withCluster({ ...ONE, HALO_NAMESPACES: '{"kept":{"evict":false}}' }, async (cluster) => {
+    const kept = cluster.halo.namespace("kept");
+    await kept.set("removed", 1);
+    const { disk } = cluster.operator.object("halo:halo:s0:r0:g1");
+    disk.onStatement = (query, bindings) => {
+      const bytes = bindings.reduce<number>((sum, one) => sum + ((one as Uint8Array | null)?.byteLength ?? 0), 0);
+      // Small rows still fit into a page that has room, so the replica's log goes on.
+      if (query.startsWith("INSERT") && bytes > 2_000 && disk.observe().sql.databaseSize + bytes > 30e6)
+        throw new Error(PLATFORM_ERRORS.databaseFull);
+    };
+    for (let at = 0; at < 110; at++)
+      await kept.set(`key ${at}`, "x".repeat(200_000)).catch(() => cluster.time.pass(120_000));
+    await kept.delete("removed");
+    await passDays(cluster, 15);
+    expect(await erasure(cluster)).toMatchObject(warning(/ago: a storage limit stops writes$/));
+    disk.onStatement = () => {};
     await expectToCatchUp(cluster);
   }));
 

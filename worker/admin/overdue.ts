@@ -120,7 +120,9 @@ function reasonsOf({ shard, answers }: Examined, { topology, health }: ErasureFi
   if (health.pausedUntilMs !== undefined) reasons.push("paused");
   if (isMoving(topology, shard.shard)) reasons.push("move");
   if (answers.size < shard.replicas.length) reasons.push("no_answer");
-  for (const { compaction, standby } of answers.values()) {
+  for (const { compaction, isFull, standby } of answers.values()) {
+    // A full database is no obstacle that the replica reports, because its compaction is still tried, and may fit.
+    if (isFull) reasons.push("limit");
     if (compaction === undefined) reasons.push("release");
     else if (compaction.obstacle !== undefined) reasons.push(compaction.obstacle);
     if (standby !== undefined && standby.behindMs > standby.behindMsMax) reasons.push("standby");
