@@ -7,7 +7,15 @@
 // Each name has its own key, so a body is valid under no other URL, and a key encrypts few bodies. An older body of the
 // same name stays valid: the content must say how old it is.
 
-/** RFC 6761 guarantees that this host does not exist. */
+/**
+ * RFC 6761 guarantees that this host does not exist, and lets a resolver say so without a query.
+ *
+ * Cloudflare advises the request's own host, because another can cause DNS lookups. That would make the tier less shared
+ * and less safe:
+ * - A read through a service binding, or in a queue's or cron's handler, has no request. A Worker with several hosts would
+ *   keep a copy for each, and a visitor could force misses with new subdomains of a wildcard route.
+ * - The entries would have URLs of the site. Only the cache's secret name would then keep them apart from its pages.
+ */
 const ORIGIN = "https://halo.invalid/";
 const PATH_BYTES = 32;
 const NONCE_BYTES = 12;
