@@ -1,11 +1,9 @@
 // Chooses the cluster and the token for a command. It sends a token only to the cluster that the token belongs to.
 
+import { checkedToken, checkedUrl } from "../client/wire/connection.ts";
 import type { Fetch } from "../client/wire/transport.ts";
 import { CliError, EXIT, usageError } from "./exit.ts";
 import type { Running } from "./local/running.ts";
-
-/** Matches tokens that fit into an Authorization header. */
-const TOKEN_PATTERN = /^[\x21-\x7e]{1,4096}$/;
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -62,11 +60,11 @@ export function chooseTarget(options: TargetOptions, environment: Environment, r
   const given = options.url ?? variable(environment.HALO_URL);
   if (given !== undefined) {
     const source = options.url === undefined ? "HALO_URL" : "--url";
-    const url = checkedUrl(given);
+    const url = checkedUrl(given, usageError);
     const token = variable(environment.HALO_TOKEN) ?? (running?.url === url ? running.token : undefined);
     if (token === undefined)
       throw new CliError(EXIT.unauthorized, `no token for the cluster given by ${source}: set HALO_TOKEN`);
-    return { url, token: checkedToken(token), namespace, source };
+    return { url, token: checkedToken(token, usageError), namespace, source };
   }
   if (running === undefined)
     throw usageError(
@@ -74,27 +72,8 @@ export function chooseTarget(options: TargetOptions, environment: Environment, r
     );
   // The running cluster has its own token. HALO_TOKEN belongs to the cluster in HALO_URL.
   const { url, token, clone } = running;
-  return { url: checkedUrl(url), token: checkedToken(token), namespace, source: `running in ${clone}`, clone };
-}
-
-/**
- * Returns the token. Throws a usage error if a header cannot carry it. The message of that error leaves the token out.
- */
-export function checkedToken(token: string): string {
-  const trimmed = token.trim();
-  if (TOKEN_PATTERN.test(trimmed)) return trimmed;
-  throw usageError("invalid token: expected 1 to 4,096 visible ASCII characters");
-}
-
-export function checkedUrl(text: string): string {
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (url === undefined || !/^https?:$/.test(url.protocol)) {
-    throw usageError(`"${text}" is not the URL of a cluster: expected, for example, https://halo.example.workers.dev`);
-  }
-  if (url.username !== "" || url.password !== "" || url.search !== "" || url.hash !== "") {
-    throw usageError("the URL of a cluster must not have a user name, a query or a fragment");
-  }
-  return `${url.origin}${url.pathname.replace(/\/+$/, "")}`;
+  const source = `running in ${clone}`;
+  return { url: checkedUrl(url, usageError), token: checkedToken(token, usageError), namespace, source, clone };
 }
 
 /** Whether the connection stays on this machine, where no other machine can read it. */

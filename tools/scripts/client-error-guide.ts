@@ -14,9 +14,10 @@ const NOT_FOR_WRITES =
 export const CLIENT_EXPLANATIONS: Readonly<Record<string, ClientExplanation>> = {
   "not-connected": {
     errorClass: "HaloInvalidRequestError",
-    meaning: "The client has neither a binding nor a URL and a token, or its binding does not lead to Halo.",
+    meaning:
+      "The client has neither a binding nor a URL and a token, or its binding does not lead to Halo. Or the URL or the token is malformed.",
     action:
-      "Check that `env.HALO` is defined in this environment, and that its service binding has the entrypoint `HaloEntrypoint`. See [Set-up fails](../operate/runbooks/setup.md).",
+      "Check that `env.HALO` is defined in this environment, and that its service binding has the entrypoint `HaloEntrypoint`. A URL begins with `https://` or `http://`, and a token has no spaces or line breaks inside. See [Set-up fails](../operate/runbooks/setup.md).",
   },
   unreachable: {
     errorClass: "HaloNetworkError",

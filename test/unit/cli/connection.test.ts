@@ -4,7 +4,8 @@ import { mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promise
 import { homedir, tmpdir } from "node:os";
 import path from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { checkedToken, checkedUrl, chooseTarget } from "../../../cli/connection.ts";
+import { chooseTarget } from "../../../cli/connection.ts";
+import { EXIT } from "../../../cli/exit.ts";
 import { writePrivately } from "../../../cli/files/partial-file.ts";
 import { userDirectory } from "../../../cli/local/directories.ts";
 import { HAS_FILE_MODES } from "../../support/file-modes.ts";
@@ -37,18 +38,22 @@ describe("the cluster of a command", () => {
 });
 
 describe("an invalid value", () => {
+  const targetOf = (url: string, HALO_TOKEN: string) => chooseTarget({ url }, { HALO_TOKEN });
+  const refusal = (message: RegExp) =>
+    expect.objectContaining({ exitCode: EXIT.usage, message: expect.stringMatching(message) });
+
   test("is refused as a URL", () => {
     for (const url of ["", "live.example", "ftp://a", "https://u:p@a.example", "https://a.example?x", "https://a#b"]) {
-      expect(() => checkedUrl(url), url).toThrow();
+      expect(() => targetOf(url, "t"), url).toThrow(refusal(/^invalid URL/));
     }
-    expect(checkedUrl("http://127.0.0.1:8787//")).toBe("http://127.0.0.1:8787");
+    expect(targetOf("http://127.0.0.1:8787//", "t").url).toBe("http://127.0.0.1:8787");
   });
 
   test("is refused as a token, without repeating it in the message", () => {
-    for (const token of ["", " ", "se cret", "secret\u001b", "secrét"]) {
-      expect(() => checkedToken(token)).toThrow(/^(?!.*secr).*$/);
+    for (const token of ["se cret", "secret\u001b", "secrét"]) {
+      expect(() => targetOf("https://a.example", token)).toThrow(refusal(/^invalid token(?!.*secr)/));
     }
-    expect(checkedToken(" secret\n")).toBe("secret");
+    expect(targetOf("https://a.example", " secret\n").token).toBe("secret");
   });
 });
 
