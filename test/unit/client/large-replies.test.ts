@@ -50,3 +50,9 @@ test.each([
     cause: { message: `expected ${LENGTH} bytes, got ${found}` },
   });
 });
+
+test("the reply to a HEAD may state a length, and have an empty body", async () => {
+  const headers = { "content-length": `${LENGTH}`, etag: '"1"', "halo-consistency": "strong" };
+  const binding = { request: async () => ({ status: 200, headers, body: new Blob([]).stream() }) };
+  expect(await new Halo({ binding, retry: { attemptsMax: 1 } }).head("large")).toMatchObject({ version: 1 });
+});
