@@ -9,7 +9,7 @@ import { json, utf8 } from "../wire/codec.ts";
 import type { Bytes } from "../wire/transport.ts";
 import { nowSeconds, type Put } from "./arguments.ts";
 import type { KVStore } from "./store.ts";
-import type { KVListOptions, KVListResult, KVMethods, KVMigration } from "./types.ts";
+import type { KVBinding, KVListOptions, KVListResult, KVMigration } from "./types.ts";
 
 /**
  * The prefix of the records' keys in KV. A tilde sorts after letters and digits, so the records come last in a listing,
@@ -75,10 +75,10 @@ export function isMissed(side: Side, id: string): boolean {
 
 export class PendingWrites {
   readonly #records: KVStore;
-  readonly #kv: KVMethods;
+  readonly #kv: KVBinding;
   readonly #prefixes: Readonly<Record<Side, string>>;
 
-  constructor(records: KVStore, namespace: string, kv: KVMethods) {
+  constructor(records: KVStore, namespace: string, kv: KVBinding) {
     this.#records = records;
     this.#kv = kv;
     this.#prefixes = { halo: `${namespace}/pending/`, kv: PENDING_PREFIX };
@@ -138,9 +138,9 @@ export async function firstPageWithKeys(list: (cursor: string) => Promise<KVList
 }
 
 /** Returns the KV namespace as the application knows it: its listings leave out the records. */
-export function withoutPendingWrites(kv: KVMethods): KVMethods {
+export function withoutPendingWrites(kv: KVBinding): KVBinding {
   const forward =
-    (name: keyof KVMethods) =>
+    (name: keyof KVBinding) =>
     (...args: readonly unknown[]) =>
       (kv[name] as (...args: readonly unknown[]) => unknown)(...args);
   const list = async (options?: KVListOptions) => {
@@ -153,5 +153,5 @@ export function withoutPendingWrites(kv: KVMethods): KVMethods {
     put: forward("put"),
     delete: forward("delete"),
     list,
-  } as KVMethods;
+  } as KVBinding;
 }

@@ -424,6 +424,15 @@ export interface HaloKVNamespace<Key extends string = string> extends KVMethods<
 }
 
 /**
+ * A binding of Workers KV, as any version of `@cloudflare/workers-types` declares it. The versions disagree on the result
+ * of `getWithMetadata` for several keys, so this type leaves that form out.
+ */
+export interface KVBinding extends Omit<KVMethods, "getWithMetadata"> {
+  /** Returns the value as a stream, with its metadata. Both are `null` if the key does not exist. */
+  getWithMetadata(key: string, type: "stream"): Promise<KVEntry<ReadableStream>>;
+}
+
+/**
  * A migration between Workers KV and Halo (docs/use/migrate-from-kv.md). Every write goes to both.
  *
  * Migrations are experimental, because they have never run against the real Workers KV, and write to your data. Any
@@ -431,7 +440,7 @@ export interface HaloKVNamespace<Key extends string = string> extends KVMethods<
  */
 export interface KVMigration {
   /** The binding of the Workers KV namespace. */
-  readonly kv: KVMethods;
+  readonly kv: KVBinding;
   /** The store that answers reads: `kv` at first, then `halo`, which takes effect once a backfill has succeeded. */
   readonly read: "kv" | "halo";
   /**

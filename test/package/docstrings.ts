@@ -5,7 +5,7 @@ import { childrenOf, type PublicName, textOf } from "../../tools/scripts/public-
 
 /** Applications do not call these: the platform, the client or the library of an adapter does. They need only a description. */
 const CALLED_BY_OTHERS =
-  /^(?:(?:HaloAdmin|HaloAuthStorage|HaloDriver|HandlerContext|Operation|ServiceBinding|SessionReader|SessionStrategy)\.|(?:HaloStore|KeyvHalo)\.(?!constructor))/;
+  /^(?:(?:HaloAdmin|HaloAuthStorage|HaloDriver|HandlerContext|KVBinding|Operation|ServiceBinding|SessionReader|SessionStrategy)\.|(?:HaloStore|KeyvHalo)\.(?!constructor))/;
 
 /** These throw nothing. Every other function must say what it throws. */
 const NEVER_FAIL = [

@@ -33,6 +33,7 @@ const TSCONFIG = {
     types: [path.join(modules, "@cloudflare/workers-types")],
     paths: {
       "halo-cache": [path.join(projectRoot, "client/index.ts")],
+      "halo-cache/kv": [path.join(projectRoot, "client/kv/index.ts")],
       "halo-cache/worker": [path.join(projectRoot, "worker/index.ts")],
     },
   },
@@ -56,6 +57,28 @@ export default {
 } satisfies ExportedHandler<Env>;
 `;
 
+/** Since 5.20270101.1, the types say that a bulk `getWithMetadata` has `null` for a missing key. */
+const MIGRATION = `
+import type { Halo } from "halo-cache";
+import { haloKV } from "halo-cache/kv";
+
+type Found<Value> = KVNamespaceGetWithMetadataResult<Value, unknown>;
+interface KVWith<Missing> extends Omit<KVNamespace, "getWithMetadata"> {
+  getWithMetadata(key: string, type?: "text"): Promise<Found<string>>;
+  getWithMetadata(key: string, type: "stream"): Promise<Found<ReadableStream>>;
+  getWithMetadata(keys: string[], type?: "text"): Promise<Map<string, Found<string> | Missing>>;
+}
+declare const halo: Halo, env: Env, older: KVWith<never>, newer: KVWith<null>, typed: KVNamespace<"a" | "b">;
+const options = { read: "kv", waitUntil() {} } as const;
+
+export const installed: KVNamespace = haloKV(halo, { ...options, kv: env.KV });
+export const withOlder: KVWith<never> = haloKV(halo, { ...options, kv: older });
+export const withNewer: KVWith<null> = haloKV(halo, { ...options, kv: newer });
+export const withKeys: typeof typed = haloKV(halo, { ...options, kv: typed });
+// @ts-expect-error this is no KV namespace
+haloKV(halo, { ...options, kv: new Map() });
+`;
+
 let directory: string;
 
 beforeEach(async () => {
@@ -64,6 +87,7 @@ beforeEach(async () => {
   await writeFile(path.join(directory, "wrangler.jsonc"), JSON.stringify(WRANGLER));
   await writeFile(path.join(directory, "tsconfig.json"), JSON.stringify(TSCONFIG));
   await writeFile(path.join(directory, "src/index.ts"), WORKER);
+  await writeFile(path.join(directory, "src/migration.ts"), MIGRATION);
 });
 afterEach(async () => {
   await rm(directory, { recursive: true, force: true });
@@ -79,7 +103,7 @@ async function tool(file: string, ...args: string[]): Promise<string> {
   );
 }
 
-test("ctx.exports.HaloEntrypoint and env.HALO are bindings of the client", async () => {
+test("ctx.exports.HaloEntrypoint and env.HALO are bindings of the client, and env.KV is one of a migration", async () => {
   expect(await tool("wrangler/bin/wrangler.js", "types", "env.d.ts", "--include-runtime=false")).toBe("");
   expect(await tool("typescript/bin/tsc", "-p", ".")).toBe("");
 });
