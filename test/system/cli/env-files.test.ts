@@ -48,7 +48,11 @@ test.each<[string, Record<string, string>, Record<string, string>, string]>([
 });
 
 test("the files of an environment override the others before anything is expanded", async () => {
-  const { loadEnvFiles } = await enter({ ".env": "A=top\nB=$A\n", ".env.local": "A=local\n", ".env.staging": "A=staging\n" });
+  const { loadEnvFiles } = await enter({
+    ".env": "A=top\nB=$A\n",
+    ".env.local": "A=local\n",
+    ".env.staging": "A=staging\n",
+  });
   loadEnvFiles("staging");
   expect(process.env).toMatchObject({ A: "staging", B: "staging" });
 });
