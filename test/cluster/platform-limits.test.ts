@@ -44,3 +44,15 @@ test("a full database answers 507, serves reads, also after a restart, and recov
   await until("a write fits again", () => halo.set("new", value, bytes), { timeoutMs: TIMEOUT_MS, everyMs: 500 });
   expect(await halo.get("first", text)).toBe("value");
 });
+
+test("a single replica that starts after the day's rows are used up serves reads", async () => {
+  const platform = { ...profileNamed("free"), rowsWrittenPerDay: 50 };
+  const cluster = await startCluster({ platform, vars: { HALO_REPLICAS: "1", HALO_STANDBY: "off" } });
+  onTestFinished(cluster.stop);
+  const halo = clientOf(cluster);
+
+  const { error } = await writeUntilRefused((key) => halo.set(key, "value", text));
+  expect(error).toMatchObject({ slug: "plan-quota-exceeded" });
+  await injectFault(cluster, { kind: "deploy" });
+  expect(await halo.get("key 0", text)).toBe("value");
+});
