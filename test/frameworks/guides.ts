@@ -29,7 +29,7 @@ export const GUIDES: Readonly<Record<string, (reader: Reader) => Promise<void>>>
 export const WORKER = { name: "shop", main: "src/index.ts", compatibility_date: "2026-11-01" };
 export const NEW_PACKAGE = "npm init --yes && npm pkg set type=module";
 const linesOf = (page: string, text: string) => blockWith(page, text).code.split("\n");
-const [INSTALL = "", INIT = ""] = linesOf("install", "npm install halo-cache");
+export const [INSTALL = "", INIT = ""] = linesOf("install", "npm install halo-cache");
 const [INIT_BESIDE = "", DEV_BESIDE = ""] = linesOf("beside", "init --beside");
 
 /** Creates the Worker that a reader already has, and installs Halo's package. */
@@ -66,7 +66,7 @@ async function expectSameValue(reader: Reader, server: Served): Promise<void> {
 }
 
 /** Without Halo, `getOrSet` still returns a page, but with another time for each request. Returns the page. */
-async function expectCached(reader: Reader, server: Served): Promise<string> {
+export async function expectCached(reader: Reader, server: Served): Promise<string> {
   await untilStarted(server);
   const output = await reader.run(blockWith("install", "curl").code, server);
   return /^(rendered at \d+)\n\1$/.exec(output)?.[1] ?? assert.fail(`expected one page twice:\n${output}`);

@@ -1,7 +1,7 @@
 // `npm run test:frameworks [-- NAME…]`: tries the packed package with other people's tools. It follows the guides with the
-// newest packages, builds the examples of the frameworks, puts the system's Django behind the proxy, installs a pnpm
-// workspace, and runs the client in Deno and Bun. Needs the npm registry and takes minutes, so the gate does not run it.
-// A part that fails does not stop the others.
+// newest packages, builds the examples of the frameworks, puts the system's Django behind the proxy, installs from git and
+// into a pnpm workspace, and runs the client in Next.js, Deno and Bun. Needs the npm registry and takes minutes, so the
+// gate does not run it. A part that fails does not stop the others.
 
 import { strict as assert } from "node:assert";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -11,7 +11,9 @@ import { packInto } from "../package/project.ts";
 import { ADAPTERS, tryAdapter } from "./adapters.ts";
 import { tryDjango } from "./django.ts";
 import { tryExample } from "./examples.ts";
+import { GIT_INSTALLS, tryGitInstall } from "./git-install.ts";
 import { GUIDES } from "./guides.ts";
+import { tryNextClient } from "./next-client.ts";
 import { tryNuxt } from "./nuxt.ts";
 import { tryPnpmWorkspace } from "./pnpm-workspace.ts";
 import { newTerminal, Reader } from "./reader.ts";
@@ -22,9 +24,11 @@ const NAMES = [
   ...Object.keys(GUIDES),
   ...ADAPTERS,
   ...Object.keys(VISITS),
+  "next-client",
   "nuxt",
   "django",
   "pnpm-workspace",
+  ...Object.keys(GIT_INSTALLS),
   ...Object.keys(RUNTIMES),
 ];
 
@@ -40,9 +44,11 @@ try {
     if (interruption.signal.aborted) break;
     const follow = GUIDES[name];
     if (ADAPTERS.includes(name)) await attempt(name, guides, tryAdapter);
+    else if (name === "next-client") await attempt(name, readerIn(name), tryNextClient);
     else if (name === "nuxt") await attempt(name, readerIn(name), tryNuxt);
     else if (name === "django") await attempt(name, readerIn(name), tryDjango);
     else if (name === "pnpm-workspace") await attempt(name, readerIn(name), tryPnpmWorkspace);
+    else if (name in GIT_INSTALLS) await attempt(name, readerIn(name), tryGitInstall);
     else if (name in RUNTIMES) await attempt(name, readerIn(name), tryRuntime);
     else if (follow === undefined) await attempt(name, examples, tryExample);
     // A project of `cf` needs other packages.

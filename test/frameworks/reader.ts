@@ -17,6 +17,7 @@ const TOOLS = [
   "wrangler",
   "cf",
   "hono",
+  "next",
   "nuxt",
   "deno",
   "bun",
