@@ -2,6 +2,7 @@
 
 import { expect, test } from "vitest";
 import { checkConfiguration } from "../../../cli/doctor/configuration.ts";
+import { fieldAt } from "../../../cli/project/change.ts";
 import { type Configuration, findConfiguration } from "../../../cli/project/configuration.ts";
 import { readWithWrangler } from "../../../cli/project/wrangler.ts";
 import { createProject } from "./init-project.ts";
@@ -22,7 +23,7 @@ test.each<[traces: object | undefined, warns: boolean]>([
 ])("with the traces %j, both warn: %s", async (traces, warns) => {
   const project = await createProject({ observability: { enabled: true, traces } });
   expect((await project.init()).stdout.includes(NOTE)).toBe(warns);
-  expect((await readWithWrangler(project.file, undefined)).observability?.traces).toEqual(traces);
+  expect(fieldAt(await readWithWrangler(project.file, undefined), ["observability", "traces"])).toEqual(traces);
   const warning = { verdict: "warn", advice: expect.stringMatching(/head_sampling_rate.*0\.01/) };
   expect(await warnings(project.file)).toMatchObject(warns ? [warning] : []);
 });
