@@ -200,16 +200,18 @@ test("after a local rehearsal, doctor does not advise copying its incarnation in
     expect((await run("doctor")).stdout).toMatch(/is 1\n *→ check with --remote first, because the local Worker app/);
   }));
 
-test("it refuses a .env file that is a named pipe, and a dry run does not wait for its writer", () =>
+test("with a named pipe as .env, a command needs --env, and only a recovery itself needs the account", () =>
   withLostStaging(async (staging) => {
     vi.stubEnv("CLOUDFLARE_ENV", undefined);
     onTestFinished(() => void vi.unstubAllEnvs());
     execFileSync("mkfifo", [".env"]);
-    const run = (...args: string[]) => runInProject({ app: staging }, [...args, "--remote"]);
-    expect((await run(...RECOVER, "--dry-run")).status).toBe(EXIT.ok);
-    const { status, stderr } = await run(...RECOVER, "--yes");
+    const run = (...args: string[]) => runInProject({ app: staging, "app-staging": staging }, [...args, "--remote"]);
+    const purge = await run("purge", "--all", "--yes");
+    expect([purge.status, purge.stderr]).toEqual([EXIT.usage, expect.stringContaining("name the environment with")]);
+    expect((await run(...RECOVER, "--dry-run", "--env", "")).status).toBe(EXIT.ok);
+    const { status, stderr } = await run(...RECOVER, "--yes", "--env", "staging");
     expect([status, deployedWith()]).toEqual([EXIT.usage, undefined]);
-    expect(stderr).toContain(".env is a named pipe");
+    expect(stderr).toContain(".env is a named pipe, which could send the deployment elsewhere");
   }));
 
 test.for([["--offline"], ["--url", ORIGIN]])("doctor %s opens no binding, and so ignores the .env file", (flags) =>
