@@ -67,7 +67,8 @@ describe.each(Object.entries(CALLS))("in Next.js, %s", (_, call) => {
     const fetch = vi.fn(edge.fetch);
     await call(clientOf(edge, { fetch }));
     expect(fetch).toHaveBeenCalled();
-    for (const [, init] of fetch.mock.calls) expect(init).toMatchObject({ next: { revalidate: 0 } });
+    for (const [, { method, cache, next }] of fetch.mock.calls)
+      expect({ cache, next }).toEqual(/GET|HEAD/.test(method) ? { cache: "no-store" } : { next: { revalidate: 0 } });
   });
 
   test.each(["DYNAMIC_SERVER_USAGE", "HANGING_PROMISE_REJECTION", "NEXT_PRERENDER_INTERRUPTED"])(
