@@ -167,3 +167,15 @@ test("new increments count, although one that was delivered before follows them"
     }
     expect(await halo.get("n", text)).toBe("3");
   }));
+
+test("the header Idempotency-Key makes the repetition of a batch safe", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off" }, async ({ deployment, halo }) => {
+    const body = JSON.stringify({ operations: Array(2).fill({ op: "increment", key: "n", by: "1" }) });
+    const found = [];
+    for (const id of ["one", "one", "two", "not valid"]) {
+      const headers = { Authorization: `Bearer ${TOKEN}`, "Content-Type": "application/json", "Idempotency-Key": id };
+      const { status } = await deployment.fetch(`${ORIGIN}/v1/batch`, { method: "POST", headers, body });
+      found.push(`${status} ${await halo.get("n", text)}`);
+    }
+    expect(found).toEqual(["200 2", "200 2", "200 4", "400 4"]);
+  }));

@@ -14,11 +14,15 @@ import { type ApiOperation, mutationOf } from "./operations.ts";
 import type { ApiConditions } from "./schema-parts.ts";
 import { bytesOfValue } from "./values.ts";
 
-/** Converts an operation of a batch, with its idempotency key if it has one. */
-export async function batchOperationOf(namespace: string, operation: ApiOperation): Promise<Parsed<BatchOperation>> {
+/** Converts an operation of a batch, with its own idempotency key, or else with `defaultKey`. */
+export async function batchOperationOf(
+  namespace: string,
+  operation: ApiOperation,
+  defaultKey?: string,
+): Promise<Parsed<BatchOperation>> {
   const mutation = operationOf(namespace, operation);
   if (!mutation.ok || mutation.value.kind === "get" || operation.op === "get") return mutation;
-  const { idempotencyKey } = operation;
+  const { idempotencyKey = defaultKey } = operation;
   if (idempotencyKey === undefined) return parsed(mutation.value);
   const fingerprint = await fingerprintOf(mutation.value);
   return parsed({ ...mutation.value, idempotency: { id: idempotencyKey, fingerprint } });
