@@ -67,7 +67,7 @@ describe.each(Object.entries(CALLS))("in Next.js, %s", (_, call) => {
     const fetch = vi.fn(edge.fetch);
     await call(clientOf(edge, { fetch }));
     expect(fetch).toHaveBeenCalled();
-    for (const [, { method, cache, next }] of fetch.mock.calls)
+    for (const { method, cache, next } of fetch.mock.calls.map(([, init]) => Object(init)))
       expect({ cache, next }).toEqual(/GET|HEAD/.test(method) ? { cache: "no-store" } : { next: { revalidate: 0 } });
   });
 
