@@ -184,7 +184,7 @@ export const PARTS = {
     title: "the shop, with calls held for 2 s",
     cause: holdCalls,
     goals: RECOVERS_SOON,
-    tried: "One of six runs misses it. With early hedges of batches, as many of 20 runs had failures.",
+    tried: "One of six runs misses it. The calls that were held arrive together, and overload the shards.",
   },
   shop_2000: {
     ...LARGE_SHOP,
@@ -196,7 +196,6 @@ export const PARTS = {
     ...LARGE_SHOP,
     title: "the shop rises to 2,500 requests a second",
     shop: { departments: 10, hasHashTags: false },
-    tried: "Each request costs every shard a call, so more shards do not help. The next row has hash tags.",
   },
   shop_2500_tags: {
     ...LARGE_SHOP,
