@@ -6,8 +6,8 @@ import { projectRoot } from "../../tools/local/project.ts";
 
 /** The languages of the blocks that the tests run or compare, by the name of the page in docs/use/. */
 export const TESTED = {
-  // test/frameworks/ runs the last five, with Vite and `cf`.
-  install: ["sh", "ts", "sh", "text", "sh", "ts", "sh", "ts", "sh"],
+  // test/frameworks/ runs the last seven, from git and with Vite and `cf`.
+  install: ["sh", "ts", "sh", "text", "sh", "sh", "sh", "ts", "sh", "ts", "sh"],
   // test/frameworks/ runs the third, with Vite.
   beside: ["sh", "ts", "ts", "ts", "toml"],
   // test/system/cli/assets.test.ts has the last block.
