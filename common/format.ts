@@ -4,7 +4,7 @@
 import { ExpectedError } from "./expected-error.ts";
 
 /** The oldest and the newest format that this release reads. An object stores the newest when it opens. */
-export const FORMATS = { min: 4, max: 5 } as const;
+export const FORMATS = { min: 4, max: 6 } as const;
 
 /** Thrown for stored data, or a message, that another release has written and this one cannot interpret. */
 export class UnsupportedFormatError extends ExpectedError {

@@ -2,7 +2,7 @@
 // failed condition is noted, because the caller's next read must show why it has failed.
 
 import { isSystemKey, namespaceOf } from "../../common/keys/keyspace.ts";
-import { isFailure, type KeyMutation, operationsOf, targetsOf } from "../../durable/wire/commands.ts";
+import { formsOf, isFailure, type KeyMutation, operationsOf, targetsOf } from "../../durable/wire/commands.ts";
 import type { ServedBy } from "../../durable/wire/protocol.ts";
 import type { BatchOperation, BatchResultItem, ShardClient, WriteOptions, WriteResult } from "../shards/operations.ts";
 import type { NearReadsDeps } from "./near-reads.ts";
@@ -46,8 +46,9 @@ export function withNotedWrites(client: ShardClient, deps: Deps): ShardClient {
     purge(scopes, ...rest) {
       const { view } = topology;
       const subjects = scopes.flatMap((scope) => {
-        const tag = scope.kind === "tag" ? scope.tag : undefined;
-        return scope.kind === "locks" ? [] : [SUBJECTS.purge(scope.namespace), SUBJECTS.scope(scope.namespace, tag)];
+        if (scope.kind === "locks") return [];
+        const tags = scope.kind === "tag" ? formsOf(scope) : [undefined];
+        return [SUBJECTS.purge(scope.namespace), ...tags.map((tag) => SUBJECTS.scope(scope.namespace, tag))];
       });
       const send = () => client.purge(scopes, ...rest);
       return noted(deps, subjects, send, (shards) => {

@@ -46,6 +46,7 @@ export const EXTRAS = new Row<EntryExtras>({
   purgedMs: optional(count()),
   purgeRevision: optional(count()),
   isEvictable: flag,
+  hasExactTags: flag,
 });
 
 export const ENTRY = new Row<Entry>({
@@ -113,6 +114,7 @@ const TOMBSTONE = {
   owner,
   repeats,
   earlierSoft,
+  lowerName: optional(string),
 };
 const COMMIT = record("record", { name: requestId, slot: count(), succeeded: boolean, participants: PARTICIPANTS });
 

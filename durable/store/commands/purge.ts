@@ -27,7 +27,7 @@ const prefix = keyText((name, value) =>
 );
 
 export const SCOPE: Required<Field<PurgeScope>> = union("kind", {
-  0: variant("tag", { namespace, tag: tagField }),
+  0: variant("tag", { namespace, tag: tagField, spelling: optional(tagField) }),
   1: variant("prefix", { namespace, prefix }),
   2: variant("locks", { namespace }),
 });

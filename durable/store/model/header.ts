@@ -121,11 +121,8 @@ export const PARTS = new Row<Parts>({
   bytes: count(1, LARGE_VALUE_BYTES_MAX),
 });
 
-/**
- * A tag, which the edge has converted to lower case. Only ASCII letters are checked for that here, because the case of
- * other letters depends on the Unicode version.
- */
-export const tagField = text((value) => isTag(value) && !/[A-Z]/.test(value), `${TAG_EXPECTED} and upper-case letters`);
+/** Only the edge converts tags to lower case (common/http/tags.ts), because the result depends on the Unicode version. */
+export const tagField = text(isTag, TAG_EXPECTED);
 /** Number of bytes for the length in front of each tag. */
 const TAG_OVERHEAD_BYTES = 3;
 

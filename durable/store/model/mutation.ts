@@ -51,11 +51,17 @@ export interface GetOperation {
 }
 
 export type PurgeScope =
-  | { readonly kind: "tag"; readonly namespace: string; readonly tag: string }
+  /** `tag` is in lower case. `spelling` matches the exact tags, and is `tag` if it is absent, as in earlier formats. */
+  | { readonly kind: "tag"; readonly namespace: string; readonly tag: string; readonly spelling?: string | undefined }
   /** All keys that start with `prefix`. If `prefix` is empty, this is the whole namespace. */
   | { readonly kind: "prefix"; readonly namespace: string; readonly prefix: string }
   /** All locks and rate limits of the namespace, which no other scope concerns. Only administrators may purge them. */
   | { readonly kind: "locks"; readonly namespace: string };
+
+/** The stored tags that a purge of a tag may match. */
+export function formsOf({ tag, spelling = tag }: Extract<PurgeScope, { kind: "tag" }>): readonly string[] {
+  return spelling === tag ? [tag] : [tag, spelling];
+}
 
 /** State of a slot in one shard: see slots.ts. */
 export type SlotState = "owned" | "copying" | "frozen" | "moved" | "importing" | "sealed" | "dropped";

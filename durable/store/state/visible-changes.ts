@@ -2,7 +2,7 @@
 // command has to. Near caches learn of it through the list of recent changes (wire/recent-changes.ts).
 
 import { isSystemKey } from "../../../common/keys/keyspace.ts";
-import type { PurgeScope } from "../model/mutation.ts";
+import { formsOf, type PurgeScope } from "../model/mutation.ts";
 
 export class VisibleChanges {
   readonly keys = new Set<string>();
@@ -18,7 +18,9 @@ export class VisibleChanges {
     if (!isSystemKey(key)) this.keys.add(key);
   }
 
+  /** Records both forms of a tag, so that an edge can compare a value's tags as they are stored. */
   notePurge(scope: PurgeScope): void {
-    if (scope.kind !== "locks") this.purges.push(scope);
+    if (scope.kind === "prefix") this.purges.push(scope);
+    if (scope.kind === "tag") for (const tag of formsOf(scope)) this.purges.push({ ...scope, tag });
   }
 }

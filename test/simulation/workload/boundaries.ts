@@ -75,6 +75,7 @@ const PUT: Choices<Omit<OptionsOf<"put">, "parts" | "fillToken" | "replacedTags"
   tags: [undefined, [], ["!"], Array.from({ length: TAGS_MAX }, (_, at) => String(at).padEnd(TAG_CHARS_MAX, "~"))],
   returnPrevious: FLAG,
   isEvictable: [undefined, ...FLAG],
+  hasExactTags: [undefined, ...FLAG],
 };
 const APPEND: Choices<OptionsOf<"append">> = { value: VALUES.slice(0, -1), contentType: CONTENT_TYPES };
 const DELETE: Choices<Omit<OptionsOf<"delete">, "fillToken">> = { returnPrevious: FLAG };

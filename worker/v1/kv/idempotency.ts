@@ -2,7 +2,8 @@
 // fingerprint of the request. The same id with another fingerprint is a conflict.
 
 import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";
-import type { KeyMutation } from "../../../durable/wire/commands.ts";
+import { tagsOf } from "../../../common/http/tags.ts";
+import type { KeyMutation, TransactionOperation } from "../../../durable/wire/commands.ts";
 import { encodeBatch, isReadOnly } from "../../../durable/wire/commands.ts";
 import { sha256Hex } from "../../auth/scoped-tokens.ts";
 
@@ -65,5 +66,16 @@ export async function fingerprintOf(mutation: KeyMutation, digest?: string | und
     mutation.kind === "put" && mutation.parts !== undefined
       ? { ...mutation, parts: { ...mutation.parts, upload: digest ?? "" } }
       : mutation;
-  return sha256Hex(encodeBatch({ stampMs: 0, mutations: [{ ...comparable, idempotency: undefined }] }));
+  return sha256Hex(encodeBatch({ stampMs: 0, mutations: [{ ...withoutCase(comparable), idempotency: undefined }] }));
+}
+
+/** Fingerprints ignore the case of tags, so that a retry also matches a record that format 4 or 5 has stored. */
+function withoutCase<M extends KeyMutation | TransactionOperation>(mutation: M): M {
+  if (mutation.kind === "put") return { ...mutation, tags: tagsOf(mutation.tags ?? []), hasExactTags: undefined };
+  if (mutation.kind !== "transaction") return mutation;
+  return {
+    ...mutation,
+    onSuccess: mutation.onSuccess.map(withoutCase),
+    onFailure: mutation.onFailure.map(withoutCase),
+  };
 }

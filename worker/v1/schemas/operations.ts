@@ -2,7 +2,7 @@
 // function that converts them to a mutation of the store. `resultOfSuccess` converts its outcome to JSON.
 
 import * as z from "zod/mini";
-import { tagsOf } from "../../../common/http/tags.ts";
+import { storedTagsOf } from "../../../common/http/tags.ts";
 import type { Conditions } from "../../../common/keys/conditions.ts";
 import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import { METADATA_BYTES_MAX, TAGS_MAX } from "../../../common/keys/limits.ts";
@@ -59,6 +59,9 @@ export const OPERATIONS = {
       value: valueSchema,
       contentType: z.optional(contentType),
       tags: z.optional(z.array(tag).check(z.maxLength(TAGS_MAX))),
+      tagsIgnoreCase: z
+        .optional(z.boolean())
+        .check(z.describe("Lets a kept value's tags ignore case, as the header Cache-Tag does.")),
       metadata: z.optional(z.string().check(z.maxLength(METADATA_BYTES_MAX))),
       evictable: z
         .optional(z.boolean())
@@ -73,7 +76,7 @@ export const OPERATIONS = {
       ...lifetimeOf(given),
       value: bytesOfValue(given.value),
       contentType: given.contentType ?? contentTypeOf(given.value),
-      tags: given.tags === undefined ? undefined : tagsOf(given.tags),
+      ...storedTagsOf(given.tags ?? [], { isEvictable: target.isEvictable, ignoresCase: given.tagsIgnoreCase }),
       metadata: given.metadata,
       fillToken: given.fillToken,
       returnPrevious: given.returnPrevious || undefined,

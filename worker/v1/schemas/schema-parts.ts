@@ -7,7 +7,7 @@
 // them all would slow every cold start.
 
 import * as z from "zod/mini";
-import { tagsOf } from "../../../common/http/tags.ts";
+import { purgedTagsOf } from "../../../common/http/tags.ts";
 import { mistakenForInstant } from "../../../common/keys/lifetime.ts";
 import {
   CONDITION_VERSIONS_MAX,
@@ -50,7 +50,7 @@ export const keySchema = named("Key", () =>
 export const tag = z.lazy(() =>
   z.string().check(
     z.maxLength(TAG_CHARS_MAX),
-    z.refine((text) => (tagsOf([text]) ?? []).every(isTag), `expected ${TAG_EXPECTED}`),
+    z.refine((text) => purgedTagsOf([text]).every((forms) => isTag(forms.tag)), `expected ${TAG_EXPECTED}`),
   ),
 );
 

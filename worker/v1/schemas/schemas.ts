@@ -37,6 +37,9 @@ export const resultSchema = named("Result", () =>
     modifiedAt: z.optional(time),
     expiresAt: z.optional(time),
     tags: z.optional(z.array(z.string())),
+    tagsIgnoreCase: z
+      .optional(z.literal(true))
+      .check(z.describe("Present if the value is kept, and its tags ignore case. Pass it on if you write them back.")),
     metadata: z.optional(z.string()),
     evictable: evictable(),
     sourceVersion: z.optional(z.int()),

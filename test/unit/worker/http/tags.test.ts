@@ -19,11 +19,11 @@ describe("Cache-Tag", () => {
     [" , ,", undefined],
     [`${",".repeat(TAGS_MAX)}a`, ["a"]],
   ])("%j has the tags %j", (header, tags) => {
-    expect(parseTags(header)).toEqual({ ok: true, value: tags });
+    expect(parseTags(null, header)).toEqual({ ok: true, value: { tags } });
   });
 
   test.each(["a\tb", '%"%00"', "\ud800"])("%j is refused", (header) => {
-    expect(parseTags(header)).toMatchObject({ ok: false, problem: { slug: "malformed-tags" } });
+    expect(parseTags(null, header)).toMatchObject({ ok: false, problem: { slug: "malformed-tags" } });
   });
 
   test.each(["a, caf\ufffd", "caf\xef\xbf\xbd", '%"caf\ufffd"', '%"caf%e9"', '%"%C3%A9"', '%"5%"', '%"a, b', '%"a"b'])(
@@ -45,6 +45,6 @@ describe("Cache-Tag", () => {
 
   test("limits the size of all tags in their encoded form", () => {
     const header = (length: number) => Array.from({ length }, (_, at) => `${at}`.padEnd(128, "東")).join();
-    expect([parseTags(header(7)).ok, parseTags(header(8)).ok]).toEqual([true, false]);
+    expect([parseTags(header(7), null).ok, parseTags(header(8), null).ok]).toEqual([true, false]);
   });
 });
