@@ -145,6 +145,7 @@ function raftConfig(options: ShardReplicaOptions, ports: ShardReplicaPorts): Rep
 /** Adds what all request paths share. */
 function createShared(services: AllServices) {
   const commits = new CommitPipeline(services);
+  services.purgeBarriers.onLifted = () => commits.watch.wakeAll();
   const barrier = new ReadBarrier(services);
   const journal = new ChangeJournal(services.store, services.core.status.appliedIndex);
   const uses = new KeyUses(services);

@@ -65,12 +65,14 @@ export function guardedClient(
     // The call names no key, so it needs no permission for keys.
     leader: (shard) => client.leader(shard),
     raiseVersions: () => Promise.reject(new Error("halo: only an import raises versions, with the unguarded client")),
-    purge: async (scopes, isSoft, _owner, id) => {
+    purge: async (scopes, isSoft, options) => {
       // The route has already checked the whole purge. A refusal here, shard by shard, would leave the purge half done.
       if (purgeRefusal(principal, scopes) !== undefined)
         throw new Error("halo: a purge is authorized before it is sent");
-      return client.purge(scopes, isSoft, owner, id);
+      return client.purge(scopes, isSoft, { ...options, owner });
     },
+    // A lift changes no value, and only the purge that has raised the barrier knows its id.
+    liftBarrier: (lift) => client.liftBarrier(lift),
   };
 }
 

@@ -17,6 +17,7 @@ import { ExpiryGuard } from "./expiry-guard.ts";
 import { FillLeases } from "./fill-leases.ts";
 import { Leadership } from "./leadership.ts";
 import { LockQueue } from "./lock-queue.ts";
+import { PurgeBarriers } from "./purge-barriers.ts";
 import { RequestGuard } from "./request-guard.ts";
 import { ShardClock } from "./shard-clock.ts";
 
@@ -28,6 +29,7 @@ export function createServices(options: ShardReplicaOptions, ports: ShardReplica
   const { core } = driver;
   const base = { options, ports, isReadReplica: isReadReplica(options.replica), core, driver, store };
   const leadership = new Leadership(base);
+  const purgeBarriers = new PurgeBarriers(base);
   // Clients do not know the start time, so they cannot predict this seed. A random number would change the elections
   // of a seeded simulation.
   const seed = hash32(`${options.name} ${ports.timers.now()}`);
@@ -46,7 +48,8 @@ export function createServices(options: ShardReplicaOptions, ports: ShardReplica
     admission: new Admission({ options, ports, core, store, eviction, onShortage }),
     locks: new LockQueue(base),
     expiry: new ExpiryGuard(base),
-    fills: new FillLeases(base),
+    purgeBarriers,
+    fills: new FillLeases({ ...base, purgeBarriers }),
     hotKeys: new HotKeys(options.hotKeyPerSecond ?? HOT_KEY_PER_SECOND, seed),
     hits: new HitCounter(),
     background: new BackgroundPause(options.pausedUntilMs),

@@ -5,6 +5,7 @@ import { PURGE_SCOPES_MAX } from "../../../common/keys/limits.ts";
 import type { Mutation, Outcome } from "../../store/command.ts";
 import { mutationProblem } from "../../store/mutations.ts";
 import type { PurgeReply, PurgeRequest, Refusal } from "../../wire/protocol.ts";
+import { type KeyAccess, STRONG } from "../access/key-access.ts";
 import type { CommitPipeline } from "../commit/commit-pipeline.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
@@ -18,7 +19,8 @@ const NO_MORE_PURGES: Refusal = {
 interface PurgePathDeps
   extends Options<"shard">,
     Ports<"ownership" | "timers">,
-    Services<"core" | "store" | "guard" | "leadership" | "telemetry" | "admission"> {
+    Services<"core" | "store" | "guard" | "leadership" | "telemetry" | "admission" | "purgeBarriers"> {
+  readonly access: KeyAccess;
   readonly commits: Pick<CommitPipeline, "leadFor" | "submit">;
 }
 
@@ -32,14 +34,15 @@ export class PurgePath {
   /** Removes what is in the scopes and was written before the purge. Each scope is one mutation. */
   async purge(request: PurgeRequest): Promise<PurgeReply> {
     const { core, options, ports } = this.#deps;
-    const { isSoft, scopes, owner, versionFloor } = request;
+    const { isSoft, scopes, owner, versionFloor, sparesKept, lift } = request;
     const mutations = scopes.map((scope, at): Mutation => {
       // The id names the shard, because a move copies idempotency records to another shard, which has its own purge to do.
       const attempt = request.attempt && { ...request.attempt, id: `${request.attempt.id} ${options.shard} ${at}` };
-      return { kind: "purge", scope, isSoft, owner, attempt };
+      const barrier = scope.kind === "locks" ? undefined : request.barrier;
+      return { kind: "purge", scope, isSoft, owner, attempt, barrier, sparesKept };
     });
     if (versionFloor !== undefined) mutations.push({ kind: "raise_revision", revision: versionFloor });
-    const isCountable = mutations.length >= 1 && scopes.length <= PURGE_SCOPES_MAX;
+    const isCountable = (mutations.length >= 1 || lift !== undefined) && scopes.length <= PURGE_SCOPES_MAX;
     const problem = isCountable
       ? mutations.map(mutationProblem).find((found) => found !== undefined)
       : `scopes: expected 1 to ${PURGE_SCOPES_MAX}`;
@@ -50,6 +53,9 @@ export class PurgePath {
     const lead = this.#deps.commits.leadFor(0, deadlineMs);
     const elsewhere = lead instanceof Promise ? await lead : lead;
     if (elsewhere !== undefined) return elsewhere;
+    // Confirms the leadership first, because a new leader would have granted fill leases without the barrier.
+    if (mutations.length === 0)
+      return this.#deps.access.read({ freshness: STRONG, keys: [] }, () => this.#done(request, []));
     // Refuses a caller whose topology is outdated, in the turn in which the purge is proposed. A caller that does not
     // know of a move would purge the source but not the target, and miss the rows of a slot that has already left.
     // A move that begins after this purge comes later in the log, and finds the rows purged. A caller with a newer
@@ -74,6 +80,12 @@ export class PurgePath {
     }
     this.#deps.admission.collection.notePurge();
     this.#deps.telemetry.count("purges", scopes.length);
-    return { status: "ok", outcomes, from: this.#deps.guard.servedBy() };
+    return this.#done(request, outcomes);
+  }
+
+  #done({ lift }: PurgeRequest, outcomes: readonly Outcome[]): PurgeReply {
+    const { access, guard, ports, purgeBarriers } = this.#deps;
+    const lifted = lift && { lifted: purgeBarriers.lift(lift, access.clockAt(ports.timers.now())) };
+    return { status: "ok", outcomes, from: guard.servedBy(), ...lifted };
   }
 }

@@ -103,7 +103,14 @@ function record<Kind extends MetadataRecord["kind"]>(
 }
 
 const repeats = optional(
-  listOf(new Row<RepeatedPurge>({ since: count(), revision: count(), softMs: optional(count()) })),
+  listOf(
+    new Row<RepeatedPurge>({
+      since: optional(count()),
+      revision: count(),
+      softMs: optional(count()),
+      sparesKept: flag,
+    }),
+  ),
 );
 const earlierSoft = optional(listOf(new Row<SoftPurge>({ revision: count(), softMs: count() })));
 const TOMBSTONE = {

@@ -1,15 +1,17 @@
 // Pure. Deletes an entry.
 
 import { fillRevision } from "../model/fill-token.ts";
+import { PURGE_STEP } from "../model/header.ts";
 import { count, flag, optional } from "../schema/fields.ts";
 import type { Workspace } from "../state/workspace.ts";
 import { type Command, ITS_KEY, type KeyedMutation, NONE, type Result } from "./command.ts";
-import { bytesOf, refusalOf, returned, targetOf } from "./target.ts";
+import { bytesOf, isSpared, refusalOf, returned, targetOf } from "./target.ts";
 
 const fields = {
   returnPrevious: flag,
   /** Token of the fill lease whose load has found nothing. The delete fails if the key has changed since the grant. */
   fillToken: optional(count(1)),
+  ...PURGE_STEP,
 };
 
 export type DeleteMutation = KeyedMutation<"delete", typeof fields>;
@@ -42,6 +44,7 @@ function apply(work: Workspace, mutation: DeleteMutation): Result<"deleted"> {
   if (previous === "too_large") return { kind: "too_large", bytes: bytesOf(current) };
   // Records the change even if there is no entry, so that a fill that started before the delete is rejected.
   work.noteChange(mutation.key, work.nextVersion());
+  if (isSpared(mutation, kept)) return { kind: "deleted", existed: false };
   if (present !== undefined) work.remove(present);
   return { kind: "deleted", existed: current !== undefined, previous };
 }

@@ -1,7 +1,7 @@
 // Pure. The mutations that add and drop range tombstones, or raise the revision. The store applies them.
 
 import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../../../common/keys/keyspace.ts";
-import { keyLengthProblem, owner, requestId, tagField } from "../model/header.ts";
+import { keyLengthProblem, owner, PURGE_STEP, requestId, tagField } from "../model/header.ts";
 import type { PurgeAttempt, PurgeScope } from "../model/mutation.ts";
 import {
   boolean,
@@ -44,6 +44,7 @@ export const PURGE = variant("purge", {
   owner,
   /** Lets the shard recognize retries. Absent: the purge is applied each time. */
   attempt: optional(new Row<PurgeAttempt>({ id: requestId, round: count() })),
+  ...PURGE_STEP,
 });
 export type PurgeMutation = InternalMutation<typeof PURGE>;
 

@@ -5,7 +5,7 @@ import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import { conditionsHold } from "../model/conditions.ts";
 import type { Entry, StoredRow } from "../model/entry.ts";
 import { exists, extrasOf, isAccessDue, timesFrom, visibleAt, withoutPurgeRevision } from "../model/lifetime.ts";
-import type { MutationHeader } from "../model/mutation.ts";
+import type { MutationHeader, PurgeStep } from "../model/mutation.ts";
 import type { Failure, Outcome, ReturnedValue } from "../model/outcomes.ts";
 import { valueSize } from "../model/sizes.ts";
 import type { Workspace } from "../state/workspace.ts";
@@ -33,6 +33,11 @@ export function aliveAt<T extends Omit<Entry, "value">>(
   nowMs: number,
 ): T | undefined {
   return exists(entry, nowMs) ? shardMetadata.survivor(entry) : undefined;
+}
+
+/** Whether a purge of the key leaves this entry, because it concerns only evictable values. */
+export function isSpared({ sparesKept }: PurgeStep, entry: StoredRow | undefined): boolean {
+  return sparesKept === true && entry !== undefined && entry.extras?.isEvictable !== true;
 }
 
 /** Returns the failure if the conditions do not hold. `kept`: as in `Target`. */

@@ -1,12 +1,12 @@
 // Pure. Changes the lifetime of an entry, or marks it stale.
 
 import type { StoredRow } from "../model/entry.ts";
-import { LIFETIME, lifetimeProblem } from "../model/header.ts";
+import { LIFETIME, lifetimeProblem, PURGE_STEP } from "../model/header.ts";
 import { isAccessDue, softened, timesFrom, withTimes } from "../model/lifetime.ts";
 import { flag } from "../schema/fields.ts";
 import type { Workspace } from "../state/workspace.ts";
 import { type Command, ITS_ROW, type KeyedMutation, NEVER, NONE, type Result } from "./command.ts";
-import { refusalOf, type Target, targetOf } from "./target.ts";
+import { isSpared, refusalOf, type Target, targetOf } from "./target.ts";
 
 const fields = {
   ...LIFETIME,
@@ -20,6 +20,7 @@ const fields = {
    * new lifetime.
    */
   softens: flag,
+  ...PURGE_STEP,
 };
 
 /**
@@ -58,7 +59,7 @@ function apply(work: Workspace, mutation: TouchMutation): Result<"touched"> {
   if (refusal !== undefined) return refusal;
   // Records the purge even if there is no entry, so that a fill that started before it is rejected.
   if (mutation.softens === true) work.noteChange(mutation.key, work.nextVersion());
-  if (current === undefined) return { kind: "not_found" };
+  if (current === undefined || isSpared(mutation, current)) return { kind: "not_found" };
   const { version } = current;
   if (mutation.softens === true) return soften(work, { present, current });
   // Many readers may record an access at the same time. Only the first one in the log changes the row.

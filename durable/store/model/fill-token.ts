@@ -23,6 +23,14 @@ export function fillToken({ revision, term }: FillOrigin, serial: number): numbe
 }
 
 /**
+ * Builds a token that the log refuses, because it counts as very old. Only the leader that has granted it can store its
+ * value, by replacing the token.
+ */
+export function leaderOnlyToken({ revision, term }: FillOrigin, serial: number): number {
+  return fillToken({ revision: revision + REVISIONS / 2, term }, serial);
+}
+
+/**
  * Returns the revision at which the token was granted: the latest revision up to `current` with the token's low bits.
  * So a token from a revision that the shard has not reached counts as very old, and the result may be negative.
  */

@@ -36,7 +36,7 @@ import {
   text,
 } from "../schema/fields.ts";
 import { isCount } from "../schema/framing.ts";
-import type { MutationHeader, Parts, SlotState } from "./mutation.ts";
+import type { MutationHeader, Parts, PurgeBarrier, PurgeStep, SlotState } from "./mutation.ts";
 
 /** Maximum number of bytes of an encoded version. */
 const VERSION_BYTES = 9;
@@ -89,6 +89,14 @@ export const HEADER_FIELDS: Schema<Omit<MutationHeader, "slot" | "key">> = {
   isEndUser: flag,
 };
 export const HEADER = new Row<Omit<MutationHeader, "slot" | "key">>(HEADER_FIELDS);
+
+/** The longest time for which a purge may keep fills from storing. */
+const BARRIER_MS_MAX = 60_000;
+
+export const PURGE_STEP: Schema<PurgeStep> = {
+  barrier: optional(new Row<PurgeBarrier>({ id: requestId, forMs: count(1, BARRIER_MS_MAX) })),
+  sparesKept: flag,
+};
 
 export const LIFETIME: Schema<Lifetime> = {
   ttlMs: optional(count(0, TTL_MS_MAX)),

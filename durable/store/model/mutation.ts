@@ -63,6 +63,20 @@ export function formsOf({ tag, spelling = tag }: Extract<PurgeScope, { kind: "ta
   return spelling === tag ? [tag] : [tag, spelling];
 }
 
+/** Asks the leader to refuse the fills in a purge's scope, until the edge lifts that or `forMs` have passed. */
+export interface PurgeBarrier {
+  readonly id: string;
+  readonly forMs: number;
+}
+
+/** The fields that all mutations of one purge share, whether they purge a scope or a key. */
+export interface PurgeStep {
+  /** It changes nothing in the store: see shard/mechanisms/purge-barriers.ts. */
+  readonly barrier?: PurgeBarrier | undefined;
+  /** Whether only the values that were written as evictable are purged. */
+  readonly sparesKept?: boolean | undefined;
+}
+
 /** State of a slot in one shard: see slots.ts. */
 export type SlotState = "owned" | "copying" | "frozen" | "moved" | "importing" | "sealed" | "dropped";
 

@@ -2,13 +2,15 @@
 // command has to. Near caches learn of it through the list of recent changes (wire/recent-changes.ts).
 
 import { isSystemKey } from "../../../common/keys/keyspace.ts";
-import { formsOf, type PurgeScope } from "../model/mutation.ts";
+import { formsOf, type PurgeBarrier, type PurgeScope } from "../model/mutation.ts";
 
 export class VisibleChanges {
   readonly keys = new Set<string>();
   readonly purges: Exclude<PurgeScope, { kind: "locks" }>[] = [];
   /** The slots that were frozen or have left. Their keys may soon change in another shard. */
   readonly departures: number[] = [];
+  /** The keys and scopes that a purge with a barrier has reached for the first time. */
+  readonly barred: { readonly barrier: PurgeBarrier; readonly subject: string | PurgeScope }[] = [];
 
   /**
    * Records a changed key. Skips locks, rate limits and parts: no edge caches them, and they would push other changes
@@ -16,6 +18,10 @@ export class VisibleChanges {
    */
   noteKey(key: string): void {
     if (!isSystemKey(key)) this.keys.add(key);
+  }
+
+  noteBarrier(barrier: PurgeBarrier | undefined, subject: string | PurgeScope): void {
+    if (barrier !== undefined) this.barred.push({ barrier, subject });
   }
 
   /** Records both forms of a tag, so that an edge can compare a value's tags as they are stored. */

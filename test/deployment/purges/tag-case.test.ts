@@ -1,34 +1,36 @@
 // A purge matches the tags of a kept value exactly, and those of a cached value in any case.
 
 import { expect, test } from "vitest";
-import { op, text } from "../../../client/index.ts";
+import { type Halo, op, type SetOptions, text } from "../../../client/index.ts";
 import { ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
-import { withCluster } from "../../support/platform/fixture.ts";
+import { type Cluster, withCluster } from "../../support/platform/fixture.ts";
 
 const ONE = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" };
 const ADA = { tags: ["user:Ada"] };
 
-const has = async (halo) => (await halo.head("k")) !== undefined;
-const put = (key, headers) => (cluster) =>
+type Steps = Record<string, (cluster: Cluster) => Promise<unknown>>;
+
+const has = async (halo: Halo) => (await halo.head("k")) !== undefined;
+const put = (key: string, headers: object) => (cluster: Cluster) =>
   cluster.deployment.fetch(`${ORIGIN}/v1/kv/${key}`, {
     method: "PUT",
     headers: { Authorization: `Bearer ${TOKEN}`, ...headers },
     body: "1",
   });
 const inBatch =
-  (operation) =>
-  ({ operator }) =>
+  (operation: object) =>
+  ({ operator }: Pick<Cluster, "operator">) =>
     operator.send("POST", "/v1/batch", JSON.stringify({ operations: [operation] }));
 
-const EXACT = {
+const EXACT: Steps = {
   set: ({ halo }) => halo.set("k", 1, ADA),
   "a batch": ({ halo }) => halo.batch([op.set("k", 1, ADA)]),
   setMany: ({ halo }) => halo.setMany([["k", 1]], ADA),
-  "a transaction": ({ halo }) => halo.transaction((tx) => tx.set("k", 1, ADA)),
+  "a transaction": ({ halo }) => halo.transaction(async (tx) => tx.set("k", 1, ADA)),
   "a large value": ({ halo }) => halo.set("k", "x".repeat(1_500_000), text, ADA),
   "Halo-Tags": put("k", { "Halo-Tags": "user:Ada" }),
 };
-const IGNORING_CASE = {
+const IGNORING_CASE: Steps = {
   "an evictable set": ({ halo }) => halo.set("k", 1, { ...ADA, evictable: true }),
   "an evictable set in a batch": ({ halo }) => halo.batch([op.set("k", 1, { ...ADA, evictable: true })]),
   getOrSet: ({ halo }) => halo.getOrSet("k", () => 1, ADA),
@@ -38,7 +40,7 @@ const IGNORING_CASE = {
 };
 
 /** Returns whether the value exists after each of three purges, which end with its own spelling. */
-async function survival({ halo }) {
+async function survival({ halo }: Cluster) {
   const exists = [await has(halo)];
   for (const tag of ["USER:ADA", "user:ada", "user:Ada"]) {
     await halo.purge({ tags: [tag] });
@@ -47,23 +49,25 @@ async function survival({ halo }) {
   return exists;
 }
 
-test.each(Object.keys(EXACT))("the tags of %s are exact, also in a namespace that evicts all values", (name) =>
+test.each(Object.entries(EXACT))("the tags of %s are exact, also in a namespace that evicts all values", (_, step) =>
   withCluster({ ...ONE, HALO_NAMESPACES: '{"": {"evict": true}}' }, async (cluster) => {
-    await EXACT[name](cluster);
-    expect((await cluster.halo.head("k")).tags).toEqual(["user:Ada"]);
+    await step(cluster);
+    expect((await cluster.halo.head("k"))?.tags).toEqual(["user:Ada"]);
     expect(await survival(cluster)).toEqual([true, true, true, false]);
   }),
 );
 
-test.each(Object.keys(IGNORING_CASE))("the tags of %s ignore case, also in a namespace that evicts nothing", (name) =>
-  withCluster({ ...ONE, HALO_NAMESPACES: '{"": {"evict": false}}' }, async (cluster) => {
-    await IGNORING_CASE[name](cluster);
-    expect((await cluster.halo.head("k")).tags).toContain("user:ada");
-    expect(await survival(cluster)).toEqual([true, false, false, false]);
-  }),
+test.each(Object.entries(IGNORING_CASE))(
+  "the tags of %s ignore case, also in a namespace that evicts nothing",
+  (_, step) =>
+    withCluster({ ...ONE, HALO_NAMESPACES: '{"": {"evict": false}}' }, async (cluster) => {
+      await step(cluster);
+      expect((await cluster.halo.head("k"))?.tags).toContain("user:ada");
+      expect(await survival(cluster)).toEqual([true, false, false, false]);
+    }),
 );
 
-const CHANGES = {
+const CHANGES: Steps = {
   touch: ({ halo }) => halo.touch("k", { ttlMs: 86_400_000 }),
   append: ({ halo }) => halo.append("k", "0"),
   increment: ({ halo }) => halo.increment("k"),
@@ -71,11 +75,11 @@ const CHANGES = {
   hibernation: ({ operator }) => operator.untilHibernated(),
 };
 
-test.each(Object.keys(CHANGES))("%s changes neither kind of tag", async (name) => {
-  const after = (options) =>
+test.each(Object.entries(CHANGES))("%s changes neither kind of tag", async (_, step) => {
+  const after = (options: SetOptions) =>
     withCluster({ HALO_STANDBY: "off" }, async (cluster) => {
       await cluster.halo.set("k", 1, options);
-      await CHANGES[name](cluster);
+      await step(cluster);
       return await survival(cluster);
     });
   expect(await after(ADA)).toEqual([true, true, true, false]);
@@ -96,7 +100,7 @@ test("a purge in one spelling does not undo one in another, also after a restart
 test("a kept value may have tags that differ only in case, and tags are normalized", () =>
   withCluster(ONE, async ({ halo }) => {
     await halo.set("k", 1, { tags: ["Zoe\u0308", "zoë", "Zoë"] });
-    expect((await halo.head("k")).tags).toEqual(["Zoë", "zoë"]);
+    expect((await halo.head("k"))?.tags).toEqual(["Zoë", "zoë"]);
     await halo.purge({ tags: ["Zoe\u0308"] });
     expect(await has(halo)).toBe(false);
   }));
@@ -104,7 +108,7 @@ test("a kept value may have tags that differ only in case, and tags are normaliz
 test.each(["A".repeat(128), "İ".repeat(128)])("an exact tag may have the full length", (tag) =>
   withCluster(ONE, async ({ operator, halo }) => {
     await inBatch({ op: "set", key: "k", value: { text: "1" }, tags: [tag] })({ operator });
-    expect((await halo.head("k")).tags).toEqual([tag]);
+    expect((await halo.head("k"))?.tags).toEqual([tag]);
     await halo.purge({ tags: [tag] });
     expect(await has(halo)).toBe(false);
   }),

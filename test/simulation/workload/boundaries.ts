@@ -20,6 +20,7 @@ import {
   TTL_MS_MAX,
 } from "../../../common/keys/limits.ts";
 import type { KeyMutation, MutationHeader } from "../../../durable/store/command.ts";
+import type { PurgeStep } from "../../../durable/wire/commands.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { SeededRandom } from "../../support/random.ts";
 import type { Report } from "../checkers/report.ts";
@@ -78,8 +79,11 @@ const PUT: Choices<Omit<OptionsOf<"put">, "parts" | "fillToken" | "replacedTags"
   hasExactTags: [undefined, ...FLAG],
 };
 const APPEND: Choices<OptionsOf<"append">> = { value: VALUES.slice(0, -1), contentType: CONTENT_TYPES };
-const DELETE: Choices<Omit<OptionsOf<"delete">, "fillToken">> = { returnPrevious: FLAG };
-const TOUCH: Choices<OptionsOf<"touch">> = { isAccess: [undefined, ...FLAG], softens: [undefined, ...FLAG] };
+const DELETE: Choices<Omit<OptionsOf<"delete">, "fillToken" | keyof PurgeStep>> = { returnPrevious: FLAG };
+const TOUCH: Choices<Omit<OptionsOf<"touch">, keyof PurgeStep>> = {
+  isAccess: [undefined, ...FLAG],
+  softens: [undefined, ...FLAG],
+};
 const INCREMENT: Choices<OptionsOf<"increment">> = {
   by: INTEGERS,
   isFloat: FLAG,

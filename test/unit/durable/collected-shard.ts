@@ -81,7 +81,7 @@ export class CollectedShard {
       ConstructorParameters<typeof FillLeases>[0] &
       ConstructorParameters<typeof GarbageCollector>[0];
     this.admission = new Admission(context);
-    this.fills = new FillLeases(context);
+    this.fills = new FillLeases({ ...context, purgeBarriers: { raised: () => [] } });
     const deps = { ...context, admission: this.admission, fills: this.fills };
     this.collector = new GarbageCollector(deps, new Removals(deps, () => undefined));
   }

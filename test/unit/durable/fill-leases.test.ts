@@ -34,7 +34,7 @@ let rights: FillLeases;
 beforeEach(() => {
   shard = new OneShard();
   core = { status: { term: 1 } };
-  rights = new FillLeases({ core, store: shard.store, ports: {} });
+  rights = new FillLeases({ core, store: shard.store, purgeBarriers: { raised: () => [] }, ports: {} });
 });
 
 /** Applies a mutation as the commit pipeline does. */

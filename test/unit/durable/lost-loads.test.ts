@@ -29,7 +29,12 @@ beforeEach(() => {
   shard = new OneShard();
   core = { status: { term: 1 } };
   losses = [];
-  fills = new FillLeases({ core, store: shard.store, ports: { loadLost: (_, reason) => losses.push(reason) } });
+  fills = new FillLeases({
+    core,
+    store: shard.store,
+    purgeBarriers: { raised: () => [] },
+    ports: { loadLost: (_, reason) => losses.push(reason) },
+  });
   apply(put("a", "old", { tags: ["old"] }));
   token = grant(START_MS);
 });

@@ -1,7 +1,7 @@
 // Operations that ask every shard: scans, counts and purges.
 
 import { listedBytes } from "../../../durable/wire/commands.ts";
-import type { ScanOk } from "../../../durable/wire/protocol.ts";
+import type { BarrierLift, ScanOk } from "../../../durable/wire/protocol.ts";
 import { SLOT_COUNT } from "../../../routing/slots.ts";
 import { movingShardsOf } from "../../../routing/topology/edge-topology.ts";
 import type { TopologyView } from "../../../routing/topology/topology-view.ts";
@@ -134,6 +134,20 @@ export async function purgeShards(
   const purged = await withOneView(topology, purge, isPurged);
   if (!("status" in purged)) return purged;
   return ownersIn(topology.view).map((shard) => ({ shard, result: purged }));
+}
+
+export async function liftBarriers(
+  requests: ShardRequests,
+  topology: TopologyHolder,
+  lift: BarrierLift,
+): Promise<readonly ShardPurge[]> {
+  const request = { scopes: [], isSoft: false, lift };
+  const lifts = lift.shards.map(async (shard) => {
+    const ask = async (view: TopologyView) => (view.shard(shard) ? [await requests.purge(shard, view, request)] : []);
+    const answer = await withOneView(topology, ask, isPurged);
+    return "status" in answer ? [{ shard, result: answer }] : answer;
+  });
+  return (await Promise.all(lifts)).flat();
 }
 
 /**

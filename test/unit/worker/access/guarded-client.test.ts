@@ -29,6 +29,7 @@ function recorder() {
   const client: ShardClient = {
     breakers: () => [],
     raiseVersions: async () => [],
+    liftBarrier: async () => [],
     read: async ({ key }) => note(key),
     write: async (mutation) => note(...keysOf(mutation)),
     batch: async (operations) => {
@@ -211,7 +212,7 @@ test("is sent as the owner of its changes, for its share of the shards' tables, 
         write: (mutation) => client.write(mutation, {}).finally(() => note(mutation)),
         batch: (operations, wanted) => client.batch(operations, wanted).finally(() => operations.forEach(note)),
         fill: (wish) => client.fill(wish).finally(() => note(wish)),
-        purge: (purged, isSoft, owner) => client.purge(purged, isSoft).finally(() => seen.push(owner)),
+        purge: (purged, isSoft, options) => client.purge(purged, isSoft).finally(() => note(options ?? {})),
       },
       of(scopes),
     );
