@@ -3,7 +3,8 @@
 import { type Halo, type HaloPreconditionFailedError, text } from "../index.ts";
 import { known } from "../options/known.ts";
 import { CHECKED_BY_CALLER, FUNCTION } from "../options/option-types.ts";
-import { ignoreFailedCondition, isRefusedValue } from "./conditions.ts";
+import { isRefusedValue, removingIfRefused } from "../requests/refused-write.ts";
+import { ignoreFailedCondition } from "./conditions.ts";
 import { hashedKey } from "./keys.ts";
 import { lifetimeOf, SESSION_MS, SESSION_TTL, TOMBSTONE_MS } from "./lifetime.ts";
 import { OwnClient } from "./own-client.ts";
@@ -63,12 +64,8 @@ export function haloSessionDriver(options: SessionDriverOptions) {
 
     async setItem(id: string, value: string): Promise<void> {
       const key = await keyOf(id);
-      await write(halo, key, value, ttlMs).catch(async (error) => {
-        // Ends the session if Halo refuses the new data, because the old data may grant access that the new data
-        // removes.
-        if (isRefusedValue(error)) await destroy(halo, key);
-        throw error;
-      });
+      // Ends the session if Halo refuses the new data, because the old data may grant access that the new data removes.
+      await removingIfRefused(write(halo, key, value, ttlMs), () => destroy(halo, key));
     },
 
     async removeItem(id: string): Promise<void> {
