@@ -5,13 +5,22 @@ import { known } from "../options/known.ts";
 import { CHECKED_BY_CALLER, STRING } from "../options/option-types.ts";
 import { KeyValueStore } from "./key-value-store.ts";
 import { lifetimeOf } from "./lifetime.ts";
-import { requireClient } from "./roles.ts";
+import { reportingFailure, requireClient } from "./roles.ts";
 
 /**
  * Begins the keys under which BentoCache records when a tag was invalidated. They are kept, because the invalidated
  * entries would be valid again without them.
  */
 const TAG_RECORD_PREFIX = "___bc:t:";
+
+/**
+ * Returns a record that says that a tag was invalidated just now, in the format of BentoCache's default serializer. It
+ * stands in for a record that cannot be read. A miss would mean that the tag was never invalidated, and an error would
+ * fail `getOrSet`.
+ */
+function invalidatedNow(): string {
+  return JSON.stringify({ value: Date.now() });
+}
 
 /** The options of the driver for BentoCache. */
 export interface HaloDriverOptions {
@@ -22,7 +31,8 @@ export interface HaloDriverOptions {
 }
 
 /**
- * Creates the L2 driver for BentoCache. While Halo is unavailable, reads miss, writes return false, and deletes reject.
+ * Creates the L2 driver for BentoCache. While Halo is unavailable, reads miss and writes return false. Deletes, `clear`
+ * and `deleteByTag` reject, and also pass their error to the client's `onError`, because BentoCache may hide it.
  * Its values are evictable, unless the client has `onUnavailable: "throw"`. The records of `deleteByTag` are always kept.
  *
  * @throws {HaloInvalidRequestError} If an option is unknown or invalid.
@@ -53,6 +63,8 @@ export class HaloDriver {
   readonly type = "l2";
   readonly #halo: Halo;
   readonly #store: KeyValueStore;
+  /** Writes the records of tags, which are invalidations. */
+  readonly #tagRecords: KeyValueStore;
   /** The prefix of all stored keys. It is empty or ends in a colon. */
   readonly #prefix: string;
 
@@ -64,6 +76,7 @@ export class HaloDriver {
   constructor({ halo, prefix = "" }: HaloDriverOptions) {
     this.#halo = halo;
     this.#store = new KeyValueStore(halo, "cache");
+    this.#tagRecords = new KeyValueStore(halo, "store");
     this.#prefix = prefix.replace(/(?<!:):*$/, prefix === "" ? "" : ":");
   }
 
@@ -72,25 +85,28 @@ export class HaloDriver {
     return new HaloDriver({ halo: this.#halo, prefix: `${this.#prefix}${namespace}` });
   }
 
-  /** Returns the value, or `undefined` if there is none or Halo is unavailable. */
+  /**
+   * Returns the value, or `undefined` if there is none or Halo is unavailable. A tag whose record cannot be read counts
+   * as invalidated.
+   */
   async get(key: string): Promise<string | undefined> {
-    return await this.#store.get(`${this.#prefix}${key}`, text);
+    const inOutage = key.startsWith(TAG_RECORD_PREFIX) ? invalidatedNow() : undefined;
+    return await this.#store.get(`${this.#prefix}${key}`, text, inOutage);
   }
 
   /** Removes the value and returns it. Rejects with a `HaloError` if Halo is unavailable. */
   async pull(key: string): Promise<string | undefined> {
-    return await this.#store.getAndDelete(`${this.#prefix}${key}`, text);
+    return await reportingFailure(this.#halo, this.#store.getAndDelete(`${this.#prefix}${key}`, text));
   }
 
-  /** Stores a value. `ttl`: its lifetime in milliseconds. Returns false if Halo is unavailable. */
+  /**
+   * Stores a value. `ttl`: its lifetime in milliseconds. Returns false if Halo is unavailable. For the record of a tag,
+   * it rejects with a `HaloError` instead, because BentoCache ignores the result.
+   */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
-    return await this.#store.set(
-      `${this.#prefix}${key}`,
-      value,
-      text,
-      lifetimeOf(ttl),
-      key.startsWith(TAG_RECORD_PREFIX),
-    );
+    const setIn = (store: KeyValueStore) => store.set(`${this.#prefix}${key}`, value, text, lifetimeOf(ttl));
+    if (key.startsWith(TAG_RECORD_PREFIX)) return await reportingFailure(this.#halo, setIn(this.#tagRecords));
+    return await setIn(this.#store);
   }
 
   /**
@@ -98,17 +114,17 @@ export class HaloDriver {
    * unavailable.
    */
   async clear(): Promise<void> {
-    await this.#store.clear(this.#prefix);
+    await reportingFailure(this.#halo, this.#store.clear(this.#prefix));
   }
 
   /** Removes the value, and returns whether there was one. Rejects with a `HaloError` if Halo is unavailable. */
   async delete(key: string): Promise<boolean> {
-    return await this.#store.delete(`${this.#prefix}${key}`);
+    return await reportingFailure(this.#halo, this.#store.delete(`${this.#prefix}${key}`));
   }
 
   /** Removes the values in one request. Rejects with a `HaloError` if Halo is unavailable. */
   async deleteMany(keys: string[]): Promise<boolean> {
-    await this.#store.deleteMany(keys.map((key) => `${this.#prefix}${key}`));
+    await reportingFailure(this.#halo, this.#store.deleteMany(keys.map((key) => `${this.#prefix}${key}`)));
     return true;
   }
 

@@ -85,6 +85,12 @@ export function withoutDefaultTtl(halo: Halo): Halo {
   return client.withCore(client.core.with({ ttlMs: undefined }));
 }
 
+/** Returns a client whose reads are strong. */
+export function withStrongReads(halo: Halo): Halo {
+  const client = internalsOf(halo);
+  return client.withCore(client.core.with({ consistency: "strong" }));
+}
+
 /**
  * Returns a client with strong reads for data that anonymous requests create. It uses the namespace `anon.<store>` or
  * `anon.<store>.<namespace of halo>`, which has a bounded share of the storage.
@@ -122,19 +128,30 @@ export async function readOrMiss<T>(
 }
 
 /**
- * Runs `write`, and returns whether Halo has confirmed it in time. It is sent even if Halo has just failed, because it
+ * Runs `write`. The result is `ok` if Halo has confirmed it in time. It is sent even if Halo has just failed, because it
  * may replace an outdated value, or follow a cold start.
  */
-export async function writeCache(
+export function writeCache<T>(
   halo: Halo,
-  write: (halo: Halo) => Promise<unknown>,
+  write: (halo: Halo) => Promise<T>,
   options?: CacheOptions,
-): Promise<boolean> {
+): Promise<CacheResult<T>> {
   const client = internalsOf(halo);
-  return (await client.core.asCache({ ifOpen: "send" }, (core) => write(client.withCore(core)), options)).ok;
+  return client.core.asCache({ ifOpen: "send" }, (core) => write(client.withCore(core)), options);
 }
 
 /** Passes an error that is not thrown to the client's `onError`. */
 export function reportTo(halo: Halo, error: HaloError): void {
   coreOf(halo).report(error);
+}
+
+/**
+ * Awaits a step of an invalidation. If it fails, passes the error to the client's `onError`, and rejects too. It is for
+ * libraries that may catch the rejection and tell their caller nothing.
+ */
+export function reportingFailure<T>(halo: Halo, invalidation: Promise<T>): Promise<T> {
+  return invalidation.catch((error: HaloError) => {
+    reportTo(halo, error);
+    throw error;
+  });
 }

@@ -126,7 +126,7 @@ describe("after a write that finds no space", () => {
     });
   });
 
-  test("BentoCache keeps the earlier record of a tag", async () => {
-    expect(await refused(bento, "___bc:t:users")).toEqual([false, "old"]);
+  test("BentoCache rejects, and keeps the earlier record of a tag", async () => {
+    expect(await refused(bento, "___bc:t:users")).toEqual([expect.any(HaloFullError), "old"]);
   });
 });

@@ -110,6 +110,7 @@ test.each<[string, Use, number?]>([
   ["Keyv clear", (halo) => new KeyvHalo(halo).clear()],
   ["Keyv iterator", (halo) => new KeyvHalo(halo).iterator().next()],
   ["BentoCache pull", (halo) => new HaloDriver({ halo }).pull("k")],
+  ["BentoCache's record of a tag", (halo) => new HaloDriver({ halo }).set("___bc:t:users", "1")],
   ["cachified delete", (halo) => cachified(halo).delete("k")],
   ["unstorage getItem", (halo) => unstorage({ halo }).getItem("k")],
   ["unstorage setItem", (halo) => unstorage({ halo }).setItem("k", "v")],
@@ -124,6 +125,7 @@ test.each<[string, Use, number?]>([
   ["Better Auth get", (halo) => haloStorage(halo, { onUnavailable: "allow" }).get("k")],
   ["Better Auth consume", (halo) => haloStorage(halo).consume("k", RULE)],
   ["a limiter", (halo) => limiter(halo, 5).increment("k")],
+  ["the reset of a limiter that allows", (halo) => limiter(halo, 5, { onUnavailable: "allow" }).resetKey("k")],
   ["KV get", (halo) => haloKV(halo).get("k")],
   ["KV put", (halo) => haloKV(halo).put("k", "v")],
 ])("%s rejects promptly, even while caches skip Halo", async (_, use, ms = 4_000) => {
