@@ -57,7 +57,8 @@ export interface HttpCache {
   /**
    * Stores the response, unless its headers forbid it. It consumes the body, so pass a clone if you also return the
    * response. A response that names no lifetime gets the client's `ttlMs`, or two hours. With several homes, it
-   * replaces only the copy in the client's home.
+   * replaces only the copy in the client's home. If Halo has no space for it, or it exceeds the namespace's size limit,
+   * the old response is removed.
    *
    * @throws {TypeError} For a method other than GET, status 206, `Vary: *`, invalid tags, or a body that is already
    *   used, incomplete or too large.

@@ -4,6 +4,7 @@
 import { cachified } from "@epic-web/cachified";
 import { describe, expect, test, vi } from "vitest";
 import { haloCache } from "../../../client/adapters/cachified.ts";
+import { httpCache } from "../../../client/adapters/http.ts";
 import { haloIncrementalCache } from "../../../client/adapters/opennext.ts";
 import { haloSessionStorage, type SessionStrategy } from "../../../client/adapters/react-router.ts";
 import { type ClientOptions, Halo } from "../../../client/index.ts";
@@ -106,4 +107,30 @@ test("React Router ends a session whose new data JSON cannot hold", async () => 
   const id = await strategy.createData({ role: "admin" });
   await expect(strategy.updateData(id, { role: "guest", id: 1n })).rejects.toMatchObject({ slug: "unencodable" });
   expect(await strategy.readData(id)).toBeNull();
+});
+
+describe("cache.put", () => {
+  const request = (language: string) => new Request("https://site.test/", { headers: { "Accept-Language": language } });
+  const page = (body: string) => new Response(body, { headers: { Vary: "Accept-Language" } });
+
+  /** Stores two variants, and then a response for `language` that fails. Returns the bodies of the two variants. */
+  async function afterPut(language: string, failure: typeof FULL) {
+    const { halo, failures } = refusing();
+    const cache = httpCache(halo);
+    for (const stored of ["en", "de"]) await cache.put(request(stored), page(stored));
+    failures.push(failure);
+    await cache.put(request(language), page("new")).catch(() => undefined);
+    return await Promise.all(["en", "de"].map(async (stored) => (await cache.match(request(stored)))?.text()));
+  }
+
+  test.for([FULL, TOO_LARGE])("removes the old response after $slug", async (failure) => {
+    expect(await afterPut("de", failure)).toEqual(["en", undefined]);
+    // The first variant holds the index of all variants.
+    expect(await afterPut("en", failure)).toEqual([undefined, undefined]);
+  });
+
+  test("removes nothing for a new variant, or if the outcome is unknown", async () => {
+    expect(await afterPut("fr", FULL)).toEqual(["en", "de"]);
+    expect(await afterPut("de", BROKEN)).toEqual(["en", "de"]);
+  });
 });
