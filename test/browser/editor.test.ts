@@ -104,6 +104,24 @@ describe("the editor", () => {
     }
   });
 
+  test("shows whether tags match exactly or in any case, and keeps that when they change", async () => {
+    for (const [header, shown, tags, survives] of [
+      ["Halo-Tags", "exactly", ["user:Ada", "New"], true],
+      ["Cache-Tag", "in any case", ["user:ada", "new"], false],
+    ] as const) {
+      const headers = { "Content-Type": "application/json", "Halo-Namespace": NAMESPACE, [header]: "user:Ada" };
+      await apiOf(cluster).call("PUT", `/v1/kv/${header}`, { headers, body: "1" });
+      await open(header);
+      expect(await page.locator(".key-panel .facts").textContent()).toContain(`Tags match${shown}`);
+      await append("Tags", ", New");
+      expect(await dialog().textContent()).toContain(`A purge matches these tags ${shown}.`);
+      await save();
+      expect((await stored(header)).tags).toEqual(tags);
+      await halo.purge({ tags: ["USER:ADA"] });
+      expect((await halo.get(header)) === 1).toBe(survives);
+    }
+  });
+
   test("keeps what has changed since the listing, and a touch or soft purge since the panel's read", async () => {
     const lifetime = { ttlMs: HOUR_MS, staleWhileRevalidateMs: HOUR_MS };
     await halo.set("user", 1, { tags: ["old"], metadata: "admin" });

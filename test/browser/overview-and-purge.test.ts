@@ -174,7 +174,7 @@ async function purgeTags(text: string): Promise<readonly string[]> {
 
 test("tags are shown as they are typed, and a purge lists each tag that it removes", async () => {
   const halo = clientOf(cluster).namespace("tagged");
-  const tagged = { comma: ["a, b", "são  paulo"], a: ["a"], b: ["b"], c: ["c"] };
+  const tagged = { comma: ["a, b", "são  paulo"], a: ["A"], b: ["b"], c: ["a"] };
   for (const [key, tags] of Object.entries(tagged)) await halo.set(key, 1, { tags });
   const left = () => Promise.all(Object.keys(tagged).map(async (key) => (await halo.get(key)) === 1));
   await signIn(page, cluster.token);
@@ -187,7 +187,7 @@ test("tags are shown as they are typed, and a purge lists each tag that it remov
 
   expect(await purgeTags(spelling)).toEqual(["tagged", '%"a%2c b"', "são  paulo"]);
   expect(await left()).toEqual([false, true, true, true]);
-  expect(await purgeTags("A, b,")).toEqual(["tagged", "a", "b"]);
+  expect(await purgeTags("A, b,")).toEqual(["tagged", "A", "b"]);
   expect(await left()).toEqual([false, false, false, true]);
 });
 

@@ -75,6 +75,8 @@ export function writeOf({ namespace, key, version, changes }: Edit, current: Ent
     value,
     contentType,
     tags: tags?.length === 0 ? undefined : tags,
+    // Without this, the stored lower-case tags would become exact, and a purge in their original spelling would miss them.
+    tagsIgnoreCase: current?.tagsIgnoreCase,
     metadata: metadata === undefined ? current?.metadata : metadata || undefined,
     evictable: current?.evictable,
     ...lifetimeOf(changes.lifetime, current),

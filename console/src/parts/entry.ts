@@ -1,4 +1,4 @@
-// Pure. The types of an entry as the console reads and writes it.
+// Pure. An entry as the console reads, describes and writes it.
 
 export type Value = { readonly text: string } | { readonly base64: string };
 
@@ -16,6 +16,8 @@ export interface Entry {
   readonly staleIfErrorMs?: number | undefined;
   readonly slidingMs?: number | undefined;
   readonly tags?: readonly string[] | undefined;
+  /** Set if the value is kept, and its tags ignore case. The read of a value that is too large never has it. */
+  readonly tagsIgnoreCase?: true | undefined;
   readonly metadata?: string | undefined;
   /** Undefined: the value was written as kept. */
   readonly evictable?: true | undefined;
@@ -34,8 +36,16 @@ export interface Lifetime extends Pick<Entry, "staleWhileRevalidateMs" | "staleI
 }
 
 /** A write, which replaces the whole entry. */
-export interface Write extends Lifetime, Pick<Entry, "contentType" | "tags" | "metadata" | "evictable"> {
+export interface Write
+  extends Lifetime,
+    Pick<Entry, "contentType" | "tags" | "tagsIgnoreCase" | "metadata" | "evictable"> {
   readonly value: Value;
   /** The version that the user saw. Undefined: the key must not exist. */
   readonly ifVersion: number | undefined;
+}
+
+/** Says how a purge matches the tags of an entry. `entry` is undefined for a new key. */
+export function tagMatchText(entry: Pick<Entry, "evictable" | "tagsIgnoreCase" | "value"> | undefined): string {
+  if (entry?.evictable || entry?.tagsIgnoreCase) return "in any case";
+  return entry !== undefined && entry.value === undefined ? "unknown for a value above 1 MiB" : "exactly";
 }

@@ -37,6 +37,11 @@ describe("an edit", () => {
     expect(create({ text: "1" }).evictable).toBeUndefined();
   });
 
+  test.each([{ text: "milk" }, { tags: ["a,b", "New"] }])("of %j does not change how tags match", (changes) => {
+    expect(edit(changes, { tagsIgnoreCase: true }).tagsIgnoreCase).toBe(true);
+    expect(edit(changes).tagsIgnoreCase).toBeUndefined();
+  });
+
   test.each([
     ["fixed", { expiresAt: 5 }, { expiresAt: 5 }],
     ["sliding", { expiresAt: 5, slidingMs: 3 }, { slidingMs: 3 }],
