@@ -2,6 +2,7 @@
 // concern rows, and retries repeat earlier mutations. `mutationProblem` accepts every mutation.
 
 import fc from "fast-check";
+import { purgedTagsOf, tagsOf } from "../../../common/http/tags.ts";
 import { DEFAULT_NAMESPACE, partKey, storedKey, systemKey } from "../../../common/keys/keyspace.ts";
 import type { Lifetime } from "../../../common/keys/lifetime.ts";
 import { IDEMPOTENCY_RETENTION_MS } from "../../../common/keys/limits.ts";
@@ -20,7 +21,7 @@ import { StoreModel } from "./model.ts";
 
 const NAMESPACES = [DEFAULT_NAMESPACE, "ns"] as const;
 const USER_KEYS = ["a", "ab", "user:{7}/session", "ключ", "\u0001mark"] as const;
-const TAGS = ["red", "blue"] as const;
+const TAGS = ["red", "Red", "RED", "blue"] as const;
 const PREFIXES = ["", "a", "user:", "\u0001"] as const;
 const UPLOADS = ["u1", "u2"] as const;
 /** Parts are numbered from 0; uploads here have at most so many. */
@@ -126,10 +127,11 @@ function putOf(keys: Keys): fc.Arbitrary<KeyMutation & { kind: "put" }> {
     tags: seldom(1, fc.uniqueArray(fc.constantFrom(...TAGS))),
     returnPrevious: flag(3),
     isEvictable: flag(1),
+    hasExactTags: flag(1),
   };
-  return mutationOf("put", keys, fields, conditions, lifetime).filter(
-    (put) => !put.isEvictable || put.key !== LOCK_KEY,
-  );
+  return mutationOf("put", keys, fields, conditions, lifetime)
+    .filter((put) => !put.isEvictable || put.key !== LOCK_KEY)
+    .map((put) => (put.hasExactTags || put.tags === undefined ? put : { ...put, tags: tagsOf(put.tags) ?? [] }));
 }
 
 function operationOf(keys: Keys): fc.Arbitrary<TransactionOperation> {
@@ -199,7 +201,7 @@ function keyMutationsOf(keys: Keys): fc.Arbitrary<KeyMutation> {
     { arbitrary: putOf(fc.constant(LOCK_KEY)), weight: 1 },
     {
       arbitrary: fc
-        .tuple(putOf(keys), fillTokens, seldom(1, fc.constant([])), seldom(1, fc.constantFrom([TAGS[0]])))
+        .tuple(putOf(keys), fillTokens, seldom(1, fc.constant([])), seldom(1, fc.constantFrom([TAGS[0]], [TAGS[1]])))
         .map(([put, fillToken, none, some]) => ({ ...put, fillToken, replacedTags: some ?? none })),
       weight: 5,
     },
@@ -271,12 +273,13 @@ const strangeKeys = fc
 
 export const strangeMutations = keyMutationsOf(strangeKeys);
 
+/** The last one has no spelling, like a purge in a log of format 5. */
+const purgedTags = fc.constantFrom<{ tag: string; spelling?: string }>(...purgedTagsOf(TAGS), { tag: "red" });
+
 const scopes: fc.Arbitrary<PurgeScope> = fc.oneof(
-  fc.record({
-    kind: fc.constant("tag" as const),
-    namespace: fc.constantFrom(...NAMESPACES),
-    tag: fc.constantFrom(...TAGS),
-  }),
+  fc
+    .tuple(fc.constantFrom(...NAMESPACES), purgedTags)
+    .map(([namespace, forms]) => ({ kind: "tag" as const, namespace, ...forms })),
   fc.record({
     kind: fc.constant("prefix" as const),
     namespace: fc.constantFrom(...NAMESPACES),

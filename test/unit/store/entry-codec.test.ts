@@ -29,8 +29,9 @@ const FULL: EntryExtras = {
   purgedMs: 8,
   purgeRevision: 9,
   isEvictable: true,
+  hasExactTags: true,
 };
-const FULL_WIRE = [1, 2, 3, 4, "m", ["t"], 5, ["u", 6, 7], 8, 9, true];
+const FULL_WIRE = [1, 2, 3, 4, "m", ["t"], 5, ["u", 6, 7], 8, 9, true, true];
 
 const optional = <T>(of: fc.Arbitrary<T>) => fc.option(of, { nil: undefined });
 const count = fc.maxSafeNat();
@@ -55,6 +56,7 @@ describe("extras", () => {
       sourceVersion: optional(count),
       parts: optional(fc.record({ upload: fc.string(), count, bytes: count })),
       purgedMs: optional(count),
+      hasExactTags: optional(fc.constant(true)),
     });
     fc.assert(
       fc.property(extras, (some) => {
@@ -81,6 +83,10 @@ const GOLDEN_MARKS: readonly (readonly [MetadataRecord, readonly unknown[]])[] =
   [{ kind: "prefix", name: "p", hardRevision: 1, softRevision: 0, softMs: 0 }, [1, "p", 1, 0, 0]],
   [{ kind: "namespace", name: "", hardRevision: 0, softRevision: 2, softMs: 3 }, [2, "", 0, 2, 3]],
   [{ kind: "tag", name: "t", hardRevision: 1, softRevision: 2, softMs: 3, owner: "o" }, [0, "t", 1, 2, 3, "o"]],
+  [
+    { kind: "tag", name: "T", hardRevision: 1, softRevision: 2, softMs: 3, lowerName: "t" },
+    [0, "T", 1, 2, 3, null, null, null, "t"],
+  ],
 ];
 
 describe.each(GOLDEN_MARKS)("the metadata record %j", (metadataRecord, wire) => {
@@ -90,8 +96,8 @@ describe.each(GOLDEN_MARKS)("the metadata record %j", (metadataRecord, wire) => 
   });
 
   it("is newer with an additional field, and malformed if a field is missing or has the wrong type", () => {
-    // The last field, `owner`, is optional.
-    const [known, needed] = [8, 5];
+    // The fields from `owner` on are optional.
+    const [known, needed] = [9, 5];
     const filled = [...wire, ...Array.from({ length: known - wire.length }, () => "h")];
     expect(() => decodeMetadataRecord(frameOf([...filled, "new"]))).toThrow(UnsupportedFormatError);
     expect(() => decodeMetadataRecord(frameOf(wire.slice(0, needed - 1)))).toThrow(MalformedBytesError);
@@ -110,6 +116,7 @@ describe("shardMetadata", () => {
       hardRevision: count,
       softRevision: count,
       softMs: count,
+      lowerName: optional(names),
     });
     fc.assert(
       fc.property(purges, (metadataRecord) => {

@@ -305,6 +305,7 @@ export class StoreModel {
           sourceVersion,
           parts: mutation.parts,
           isEvictable: mutation.isEvictable,
+          hasExactTags: mutation.hasExactTags,
         };
         const { version, expiresMs } = this.#write(mutation, value, contentType, {
           lifetime: mutation,
@@ -339,11 +340,11 @@ export class StoreModel {
         }
         const times = timesOf(mutation.isAccess === true ? { slidingMs } : mutation, this.clockMs);
         const row = this.rows.get(key) as Entry;
-        const { metadata, tags, sourceVersion, isEvictable } = row.extras ?? {};
+        const { metadata, tags, sourceVersion, isEvictable, hasExactTags } = row.extras ?? {};
         const purgedMs = current.extras?.purgedMs;
         const staleMs = purgedMs === undefined ? undefined : Math.min(times.extras?.staleMs ?? purgedMs, purgedMs);
         const stays = purgedMs === undefined ? {} : { staleMs, purgedMs };
-        const extras = { ...times.extras, ...stays, metadata, tags, sourceVersion, parts, isEvictable };
+        const extras = { ...times.extras, ...stays, metadata, tags, sourceVersion, parts, isEvictable, hasExactTags };
         this.rows.set(key, { ...row, expiresMs: times.expiresMs, extras: plain(extras) });
         return { kind: "touched", version, expiresMs: times.expiresMs };
       }
@@ -515,8 +516,10 @@ export class StoreModel {
   }
 }
 
+/** Each spelling of a tag is a scope of its own. */
 function nameOf({ scope }: Pick<Purge, "scope">): string {
-  return JSON.stringify(Object.entries(scope).sort());
+  const named = scope.kind === "tag" ? { ...scope, spelling: scope.spelling ?? scope.tag } : scope;
+  return JSON.stringify(Object.entries(named).sort());
 }
 
 function highestLevel(lists: readonly (readonly Remembered[])[], total: number): number {
@@ -533,7 +536,9 @@ function concerns(scope: PurgeMutation["scope"], row: Pick<Entry, "key" | "extra
   if (isSystemKey(row.key)) return false;
   const { namespace, key } = userKey(row.key);
   if (namespace !== scope.namespace) return false;
-  return scope.kind === "tag" ? row.extras?.tags?.includes(scope.tag) === true : key.startsWith(scope.prefix);
+  if (scope.kind === "prefix") return key.startsWith(scope.prefix);
+  const { tags = [], hasExactTags } = row.extras ?? {};
+  return tags.includes(scope.spelling ?? scope.tag) || (hasExactTags !== true && tags.includes(scope.tag));
 }
 
 function holds(conditions: Conditions, current: Entry | undefined, kept: Entry | undefined): boolean {

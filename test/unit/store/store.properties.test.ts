@@ -120,6 +120,15 @@ function noteKinds(outcome: Outcome, into: Set<Outcome["kind"]>): void {
   if (outcome.kind === "transaction_failed") noteKinds(outcome.outcome, into);
 }
 
+const TARGET = { slot: slotOfTestKey("a"), key: "a" };
+const PARTS = { upload: "u1", count: 1, bytes: 1 };
+/** Ends in `too_large`, the rarest kind of outcome, which occurs in one of 25 generated logs. */
+const APPEND_TO_PARTS: Mutation[] = [
+  { kind: "stage", ...TARGET, upload: PARTS.upload, part: 0, value: new Uint8Array(1) },
+  { kind: "put", ...TARGET, value: new Uint8Array(0), contentType: "", parts: PARTS },
+  { kind: "append", ...TARGET, value: new Uint8Array(1), contentType: "" },
+];
+
 describe("the store against a naive model", () => {
   it("has the same outcomes, entries, counters and usage as the model, for any log", () => {
     const seen = new Set<Outcome["kind"]>();
@@ -138,8 +147,7 @@ describe("the store against a naive model", () => {
           expect(counters).toEqual(model.state);
         }
       }),
-      // The rarest kind of outcome occurs in one of 25 logs.
-      { numRuns: scaled(4 * RUNS) },
+      { numRuns: scaled(4 * RUNS), examples: [[[{ stampMs: 1_000, mutations: APPEND_TO_PARTS }], 0]] },
     );
     // Every kind of outcome must occur, or it was not compared. Full tables are too large for these logs.
     expect([...seen].sort()).toEqual(ALL_OUTCOMES.filter((kind) => kind !== "table_full"));
