@@ -117,7 +117,8 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
       for (const key of named("soft:")) {
         expect(await halo.getEntry(key, text, { maxStaleMs: "any" })).toMatchObject({ value: "v", isStale: true });
       }
-      expect((await halo.head("city"))?.tags).toEqual(["são paulo, 東京"]);
+      // The golden files of formats 4 and 5 have this tag in lower case.
+      expect((await halo.head("city"))?.tags).toBeOneOf([["São Paulo, 東京"], ["são paulo, 東京"]]);
       await halo.purge({ tags: ["kept"] });
       expect(await valuesOf(halo, named("kept:"))).toEqual(none);
     };

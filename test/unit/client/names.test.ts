@@ -34,8 +34,12 @@ test.for(["city:São Paulo", "Washington, D.C.", " 東京 😀 ", '%"a"', "a%20b
     await halo.getOrSet("c", () => 1, options);
     await (await httpCache(halo).fetch("https://a.test/", { ...options, fetch: () => new Response("page") })).text();
     const { items } = await halo.scanPage();
-    expect([...items, await halo.head("b")].map((one) => one?.tags)).toEqual(new Array(5).fill([tag.toLowerCase()]));
-    await halo.purge({ tags: [tag.toUpperCase().normalize("NFD")] });
+    const lower = tag.toLowerCase();
+    expect([...items, await halo.head("b")].map((one) => one?.tags)).toEqual([[tag], [tag], [lower], [lower], [tag]]);
+    const upper = tag.toUpperCase();
+    await halo.purge({ tags: [upper.normalize("NFD")] });
+    expect(await halo.count(), "the kept values need their own spelling").toBe(upper === tag ? 0 : 2);
+    await halo.purge({ tags: [tag.normalize("NFD")] });
     expect(await halo.count()).toBe(0);
   },
 );
