@@ -61,11 +61,26 @@ test("a session ends after 30 idle minutes, and after 12 hours of use", async ()
   }
 });
 
-test("tags ignore case", async () => {
+test.for([
+  ["hashes", async (user: string) => `user:${await honoCrypto.sha256(user)}`],
+  // The escapes have upper-case hex digits, so these tags are not in lower case.
+  ["escapes", async (user: string) => `user:${encodeURIComponent(user.replace(/[A-Z~]/g, "~$&"))}`],
+] as const)("a program that %s its tags signs out one user, also where stored tags ignore case", async ([, tagOf]) => {
   const halo = createTestHalo();
-  await halo.set("session", 1, { tags: ["user:Ada"] });
-  await halo.purge({ tags: ["user:ada"] });
-  expect(await halo.get("session")).toBeUndefined();
+  const users = ["ada", "Ada", "~Ada", "Zoë", "zoë", "ada@example.com"];
+  const keysOf = (user: string) => [`exact:${user}`, `lower:${user}`] as const;
+  for (const user of users) {
+    const [[exact, lower], tags] = [keysOf(user), [await tagOf(user)]];
+    await halo.set(exact, 1, { tags });
+    // `append` makes the value kept. Its tags still ignore case, like those that format 5 has stored.
+    await halo.set(lower, 1, { tags, evictable: true });
+    await halo.append(lower, "0");
+  }
+  for (const [at, user] of users.entries()) {
+    await halo.purge({ tags: [await tagOf(user)] });
+    const { items } = await halo.scanPage();
+    expect(new Set(items.map(({ key }) => key))).toEqual(new Set(users.slice(at + 1).flatMap(keysOf)));
+  }
 });
 
 test("a sign-out on all devices ends the sessions of ada, also an updated one, but not that of Ada", async () => {

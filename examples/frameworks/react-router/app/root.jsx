@@ -1,7 +1,7 @@
 // A login without a password: a real application checks one.
 
 import { redirect } from "react-router";
-import { halo, sessions, tagOf } from "./sessions.server.ts";
+import { halo, sessions } from "./sessions.server.ts";
 
 export async function loader({ request }) {
   const session = await sessions.getSession(request.headers.get("Cookie"));
@@ -12,7 +12,7 @@ export async function action({ request }) {
   const form = await request.formData();
   const old = await sessions.getSession(request.headers.get("Cookie"));
   if (form.get("logout") === "everywhere" && old.has("user"))
-    await halo.purge({ tags: [tagOf(old.get("user"))] });
+    await halo.purge({ tags: [`user:${old.get("user")}`] });
   const removal = await sessions.destroySession(old);
   if (form.has("logout"))
     return redirect("/", { headers: { "Set-Cookie": removal } });

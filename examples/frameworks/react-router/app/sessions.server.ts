@@ -4,9 +4,6 @@ import { haloSessionStorage } from "halo-cache/react-router";
 import { createSessionStorage } from "react-router";
 
 export const halo = new Halo({ binding: env.HALO, namespace: "sessions" });
-// Tags ignore case, so this marks capitals: `Ada` is not `ada`.
-export const tagOf = (user: string) =>
-  `user:${encodeURIComponent(user.replace(/[A-Z~]/g, "~$&"))}`;
 
 export const sessions = haloSessionStorage(
   createSessionStorage<{ user: string }>,
@@ -19,6 +16,6 @@ export const sessions = haloSessionStorage(
       maxAge: 86_400,
       secrets: [env.SESSION_SECRET],
     },
-    tags: ({ user }) => (user === undefined ? [] : [tagOf(user)]),
+    tags: ({ user }) => (user === undefined ? [] : [`user:${user}`]),
   },
 );
