@@ -30,6 +30,7 @@ export function addTransferCommands(program: Command, start: Start): void {
     .command("import <file>")
     .description("import an export file or one of its namespaces, or Wrangler's bulk JSON")
     .addOption(new Option("--mode <mode>", "how to handle existing keys").choices(MODES).default("if-absent"))
+    .option("--include-evictable", "also restore evictable values, as when you move a cluster")
     .option("--skip <segments>", "skip segments that an earlier run has imported", (text) =>
       parseInteger(text, { min: 0, max: Number.MAX_SAFE_INTEGER }),
     )

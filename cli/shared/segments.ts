@@ -6,6 +6,7 @@ import { ReadableStream as NodeStream } from "node:stream/web";
 import { fileText, NOT_TEXT } from "../../common/file-text.ts";
 import { type Home, mainClusterOf } from "../../routing/regions/homes.ts";
 import { REGIONS } from "../../routing/regions/region.ts";
+import type { EvictRules } from "../../worker/admin/backup/evict-rules.ts";
 import { linesOf } from "../../worker/admin/backup/lines.ts";
 import {
   FORMAT_VERSION,
@@ -34,6 +35,8 @@ export interface Segment {
   readonly namespace: string | undefined;
   /** The settings of that cluster, unchecked. Absent: the segment has none. */
   readonly settings?: unknown;
+  /** Whether the header has the `evict` rules of that cluster. A header before version 3 lacks them. */
+  readonly hasEvictRules: boolean;
   /** The export cursor at which the segment begins. Null: the first key. */
   readonly begins: string | null;
   /** The export cursor at which the next segment begins. Undefined: this segment is the last. */
@@ -139,12 +142,21 @@ export interface Selection {
   body(): Promise<Uint8Array>;
 }
 
-/** Selects the entries and parts of one namespace, or of all namespaces if `namespace` is undefined. */
-export function select({ lines, entries }: Segment, namespace: string | undefined): Selection {
-  if (namespace === undefined) return { entries, isEmpty: lines.length === 2, body: async () => Buffer.concat(lines) };
-  const [header = "", ...texts] = lines.map((line) => fileText(line.subarray(0, -1)) ?? "");
+/**
+ * Selects the entries and parts of one namespace, or of all namespaces if `namespace` is undefined. A header without
+ * `evict` rules gets those in `evict`.
+ */
+export function select(segment: Segment, namespace: string | undefined, evict?: EvictRules): Selection {
+  const { lines, entries } = segment;
+  const addsRules = evict !== undefined && !segment.hasEvictRules;
+  if (namespace === undefined && !addsRules)
+    return { entries, isEmpty: lines.length === 2, body: async () => Buffer.concat(lines) };
+  const [saved = "", ...texts] = lines.map((line) => fileText(line.subarray(0, -1)) ?? "");
+  const header = addsRules ? JSON.stringify({ ...fieldsOf(saved), evict }) : saved;
   const { sha256: _, ...end } = fieldsOf(texts.pop() ?? "");
-  const kept = texts.map((text) => ({ ...fieldsOf(text), text })).filter((line) => line.namespace === namespace);
+  const kept = texts
+    .map((text) => ({ ...fieldsOf(text), text }))
+    .filter((line) => namespace === undefined || line.namespace === namespace);
   const count = kept.filter(({ type }) => type === "entry").length;
   const body = () => sealedSegment([header, ...kept.map(({ text }) => text)], { ...end, entries: count });
   return { entries: count, isEmpty: kept.length === 0, body };
@@ -265,7 +277,8 @@ export class SegmentReader {
     const { cluster = "", deployment, home, settings, startedMs = 0, cursor: begins = null } = this.#header ?? {};
     const next = complete === true ? undefined : cursor;
     const [lines, namespace] = [this.#lines, this.#header?.namespace ?? undefined];
-    this.last = { lines, startedMs, entries, cluster, deployment, home, namespace, settings, begins, next, stopped };
+    const source = { cluster, deployment, home, namespace, settings, hasEvictRules: this.#header?.evict !== undefined };
+    this.last = { ...source, lines, startedMs, entries, begins, next, stopped };
     this.#lines = [];
     this.#header = undefined;
     return this.last;
@@ -284,6 +297,7 @@ interface Fields {
   readonly namespace?: string | null;
   readonly homes?: unknown;
   readonly settings?: unknown;
+  readonly evict?: unknown;
   readonly cursor?: string | null;
   readonly entries?: number;
   readonly complete?: boolean;

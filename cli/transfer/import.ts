@@ -10,6 +10,7 @@ import { withoutUnchanged } from "../../common/http/problem.ts";
 import { isKVNamespace, KV_MIGRATION_NAMESPACE } from "../../common/keys/kv-namespace.ts";
 import { type Home, homeOfCluster } from "../../routing/regions/homes.ts";
 import { type ImportMode, type ImportReply, importReplySchema } from "../../worker/admin/admin-schemas.ts";
+import { type EvictRules, evictRulesIn } from "../../worker/admin/backup/evict-rules.ts";
 import { checked } from "../admin.ts";
 import { CliError, EXIT, exitCodeOf, usageError } from "../exit.ts";
 import { type Input, inputName, openInput } from "../files/input.ts";
@@ -29,6 +30,8 @@ import { importBulk, isBulkFile } from "./wrangler-bulk.ts";
 
 export interface ImportOptions {
   readonly mode: ImportMode;
+  /** Whether to restore evictable values too. Default: false. */
+  readonly includeEvictable?: boolean;
   /**
    * The number of segments to leave out at the start of the file, because an earlier run has imported them. Default: 0.
    */
@@ -39,7 +42,13 @@ export interface ImportOptions {
   readonly env?: string;
 }
 
-type Counts = Pick<ImportReply, "entries" | "stored" | "skipped" | "expired">;
+const COUNTS = ["entries", "stored", "skipped", "expired", "evictable"] as const;
+type Counts = Pick<ImportReply, (typeof COUNTS)[number]>;
+
+interface SegmentReply extends Counts {
+  /** Whether the cluster runs a release that always restores evictable values. Its reply lacks their count. */
+  readonly isEarlierRelease: boolean;
+}
 
 /** The most attempts to send the same segment. */
 const ATTEMPTS_MAX = 5;
@@ -47,6 +56,9 @@ const ATTEMPTS_MAX = 5;
 const PAUSE_MS = 1_000;
 const MIGRATION_LEFT_OUT =
   "the import leaves out the file's records of a migration from KV: if that migration is unfinished, follow docs/operate/restore.md#during-a-migration-from-kv before any `kv` command";
+const EVICTABLE_LEFT_OUT =
+  "evictable values are left out, because they may have been purged since the export: --include-evictable restores them too";
+const EARLIER_RELEASE = "the cluster runs an earlier release, which always restores evictable values";
 
 /** What the check of a file has found. The counts cover only the selected home and namespace. */
 interface Contents {
@@ -83,10 +95,14 @@ export async function importFrom(session: Session, file: string, options: Import
     out.note(`the export has different values for ${otherSettings.join(", ")}: --settings <file> imports them`);
   }
   if (contents.hasMigration) out.note(MIGRATION_LEFT_OUT);
-  const { sum, keysByHome } = await sendFile(session, input, { ...options, route, total: entries });
+  const plan = { ...options, route, total: entries, evict: evictRulesIn(exported) };
+  const { sum, keysByHome, isEarlierRelease } = await sendFile(session, input, plan);
+  if (isEarlierRelease) out.note(`${EARLIER_RELEASE}: if the file has any, repeat the purges since the export`);
+  if (sum.evictable > 0) out.note(EVICTABLE_LEFT_OUT);
   for (const [home, keys] of keysByHome) await warnOfMissingKeys(session, home, keys);
   if (out.isJson) return out.json({ file, namespace: namespace ?? first.namespace, segments, ...sum, otherSettings });
   const counts = (["stored", "skipped", "expired"] as const).map((name) => `${formatCount(sum[name])} ${name}`);
+  if (sum.evictable > 0) counts.push(`${formatCount(sum.evictable)} evictable left out`);
   out.line(`${counts.join(", ")}${inNamespace(namespace ?? first.namespace)}`);
 }
 
@@ -118,22 +134,30 @@ function isOfSelectedHome({ home }: Session, { homes }: SegmentReader, segment: 
   return home === undefined || homes === undefined || segment.home === home;
 }
 
+interface Plan extends ImportOptions {
+  readonly route: Route;
+  readonly total: number;
+  /** The rules in the file's settings, for the segments that have none of their own. */
+  readonly evict: EvictRules | undefined;
+}
+
 async function sendFile(
   session: Session,
   input: Input,
-  { mode, skip = 0, route, total }: ImportOptions & { readonly route: Route; readonly total: number },
-): Promise<{ sum: Counts; keysByHome: ReadonlyMap<Home | undefined, number> }> {
+  { mode, includeEvictable = false, skip = 0, route, total, evict }: Plan,
+): Promise<{ sum: Counts; keysByHome: ReadonlyMap<Home | undefined, number>; isEarlierRelease: boolean }> {
   const reader = new SegmentReader();
   const progress = new Progress(session.out, "entries");
-  const sum = { entries: 0, stored: 0, skipped: 0, expired: 0 };
+  const sum = { entries: 0, stored: 0, skipped: 0, expired: 0, evictable: 0 };
   const keysByHome = new Map<Home | undefined, number>();
   // All segments share one idempotency key, because the entry of a large value finds its parts by that key.
-  const common = { mode, progress, idempotencyKey: crypto.randomUUID() };
+  const common = { mode, includeEvictable, progress, idempotencyKey: crypto.randomUUID() };
   let [segments, passed, resumeAt] = [0, 0, skip];
+  let isEarlierRelease = false;
   try {
     for await (const segment of reader.segments(input.read())) {
       if (!isOfSelectedHome(session, reader, segment)) continue;
-      const { entries, isEmpty, body } = select(segment, session.options.namespace);
+      const { entries, isEmpty, body } = select(segment, session.options.namespace, evict);
       // Sends the first and the last segment even if they are empty. The first raises the shards' versions above the
       // exported ones, and the audit event of the last says that the import is complete.
       if (segments++ >= skip && (!isEmpty || segment.begins === null || segment.next === undefined)) {
@@ -141,7 +165,8 @@ async function sendFile(
         const home = route(segment.home);
         const counts = await oneSegment(session, { ...common, body: await body(), home, resumeAt });
         keysByHome.set(home, (keysByHome.get(home) ?? 0) + counts.stored + counts.skipped);
-        for (const name of ["entries", "stored", "skipped", "expired"] as const) sum[name] += counts[name];
+        for (const name of COUNTS) sum[name] += counts[name];
+        isEarlierRelease ||= counts.isEarlierRelease;
         if (entries > 0) resumeAt = segments;
       }
       passed += entries;
@@ -154,7 +179,7 @@ async function sendFile(
     progress.end();
   }
   // Checks for a fault again, because another program may have written into the file since the first check.
-  if (faultOf(reader) === undefined) return { sum, keysByHome };
+  if (faultOf(reader) === undefined) return { sum, keysByHome, isEarlierRelease };
   throw new CliError(EXIT.failed, `${input.file} changed during the import, which is incomplete: ${faultOf(reader)}`);
 }
 
@@ -214,17 +239,20 @@ interface Sending {
   readonly body: Uint8Array;
   readonly home: Home | undefined;
   readonly mode: ImportMode;
+  readonly includeEvictable: boolean;
   /** The segment at which another run can continue. It is never within a large value. */
   readonly resumeAt: number;
   readonly idempotencyKey: string;
   readonly progress: Progress;
 }
 
-async function oneSegment(session: Session, sending: Sending): Promise<Counts> {
+async function oneSegment(session: Session, sending: Sending): Promise<SegmentReply> {
   const { resumeAt } = sending;
   for (let attempt = 1; ; attempt++) {
     const found = await sendSegment(session, sending);
     if (!(found instanceof Error)) return found;
+    if (sending.includeEvictable && found.slug === "malformed-query")
+      throw usageError(`${EARLIER_RELEASE}: remove --include-evictable`);
     const isTemporary = found.status === 503 || found instanceof HaloNetworkError;
     // Rethrows a permanent error of the first segment as it is. Status 507 is reported as an incomplete import instead,
     // because a part of the segment may have been stored before the space ran out.
@@ -244,16 +272,19 @@ async function oneSegment(session: Session, sending: Sending): Promise<Counts> {
  */
 async function sendSegment(
   session: Session,
-  { body, mode, idempotencyKey, home }: Sending,
-): Promise<Counts | HaloError> {
+  { body, mode, includeEvictable, idempotencyKey, home }: Sending,
+): Promise<SegmentReply | HaloError> {
+  const query = `mode=${mode}${includeEvictable ? "&include_evictable=true" : ""}`;
   let response: HaloResponse;
   try {
-    response = await session.request("POST", `/admin/v1/import?mode=${mode}`, body, idempotencyKey, home);
+    response = await session.request("POST", `/admin/v1/import?${query}`, body, idempotencyKey, home);
   } catch (error) {
     if (error instanceof HaloNetworkError) return error;
     throw error;
   }
   const bytes = await readBytes(response.body);
-  if (response.status === 200) return checked(importReplySchema, "/admin/v1/import", parseBody<unknown>(bytes));
-  return errorOfReply(response, bytes);
+  if (response.status !== 200) return errorOfReply(response, bytes);
+  const reply = { ...parseBody<object>(bytes) };
+  const counts = checked(importReplySchema, "/admin/v1/import", { evictable: 0, ...reply });
+  return { ...counts, isEarlierRelease: !("evictable" in reply) };
 }

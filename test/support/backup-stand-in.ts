@@ -32,6 +32,7 @@ export async function startStandIn({ segments, valueBytes }: { segments: number;
         stored: 1,
         skipped: 0,
         expired: 0,
+        evictable: 0,
         resumed: 0,
       });
     }

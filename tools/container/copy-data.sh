@@ -19,4 +19,4 @@ HALO_URL=$FROM_URL HALO_TOKEN=$FROM_TOKEN $halo export "$directory/data.ndjson"
 # Settings come first, because their limits and quotas apply to the import.
 $halo import "$directory/data.ndjson" --settings "$settings"
 "$@"
-HALO_URL=$TO_URL HALO_TOKEN=$TO_TOKEN $halo import "$directory/data.ndjson"
+HALO_URL=$TO_URL HALO_TOKEN=$TO_TOKEN $halo import "$directory/data.ndjson" --include-evictable

@@ -33,8 +33,9 @@ export async function moveOutAndBack(
   await halo.set("moved/hour", "b", text, { ttlMs: 3_600_000, tags: ["tag"], metadata: "mine" });
   await halo.set("moved/stale", "c", text, { ttlMs: 3_600_000, staleWhileRevalidateMs: 60_000 });
   await halo.set("moved/sliding", "d", text, { slidingMs: 7_200_000 });
+  await halo.set("moved/evictable", "e", text, { evictable: true });
   const entries = await movedEntries(container);
-  assert.equal(entries.length, 4);
+  assert.equal(entries.length, 5);
   assert.equal(entries.filter(({ expiresMs }) => expiresMs !== undefined).length, 2);
 
   const port = await freePort();

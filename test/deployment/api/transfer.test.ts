@@ -100,6 +100,7 @@ describe("an import", () => {
       stored: 63,
       skipped: 0,
       expired: 0,
+      evictable: 0,
       resumed: 0,
     });
     for (const [key, text] of Object.entries(KEYS)) expect(await read(key)).toBe(text);

@@ -171,11 +171,12 @@ test.runIf(IS_FULL_EFFORT)(
     await exportTo("--force");
     const HALO_NAMESPACES = JSON.stringify({ a: { quotaBytesPerShard: 1_500_000 } });
     cluster = platform.deploy({ ...SMALL, HALO_SHARDS: "1-3", HALO_NAMESPACES });
-    expect((await importFrom()).stderr).toContain("of 190 imported keys no longer exist");
-    expect((await importFrom("-n", "a")).stderr).toContain("of 40 imported keys no longer exist");
+    const move = (...args: string[]) => importFrom("--include-evictable", ...args);
+    expect((await move()).stderr).toContain("of 190 imported keys no longer exist");
+    expect((await move("-n", "a")).stderr).toContain("of 40 imported keys no longer exist");
     await cluster.operator.publish({ kind: "resize", shards: 3 });
     await cluster.operator.untilSettled();
-    expect(await importFrom()).toMatchObject({ status: EXIT.ok, stderr: expect.not.stringContaining("keys") });
+    expect(await move()).toMatchObject({ status: EXIT.ok, stderr: expect.not.stringContaining("keys") });
   },
 );
 

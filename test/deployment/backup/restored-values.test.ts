@@ -52,7 +52,7 @@ test("values at every limit are restored as they were, although their namespace 
     return operator.export();
   });
   await withCluster({ ...SMALL, HALO_NAMESPACES: '{"": {"ttlMs": 60000}}' }, async ({ halo, operator, time }) => {
-    expect((await operator.import(file)).stored).toBe(Object.keys(EXTREMES).length + 2);
+    expect((await operator.import(file, { includesEvictable: true })).stored).toBe(Object.keys(EXTREMES).length + 2);
     await halo.setMany([["gets the default", 1]]);
     await time.pass(120_000);
     expect(entriesOf(await operator.export())).toEqual(entriesOf(file));
@@ -73,7 +73,7 @@ test("a restored response keeps its age, and its stale window does not begin aga
     const file = await operator.export();
     await halo.purge({ all: true });
     await time.pass(1_800_000);
-    await operator.import(file);
+    await operator.import(file, { includesEvictable: true });
     expect(await visit(3_600, 503)).toEqual([200, 30]);
     expect(await visit(600, 503)).toEqual([503, 0]);
     await time.pass(1_810_000);
@@ -92,7 +92,7 @@ test("a restore keeps values evictable or kept, and also their parts", async () 
   const loaded = ["part loaded large", "part loaded large", "entry loaded large", "entry loaded small"];
   expect(evictableLines(file)).toEqual(loaded);
   await withCluster(SMALL, async (cluster) => {
-    await cluster.operator.import(file);
+    await cluster.operator.import(file, { includesEvictable: true });
     expect(evictableLines(await cluster.operator.export())).toEqual(loaded);
     // An export takes the flag of a part from its entry, so only the shard's count shows a part that has lost it.
     expect(Math.abs((await keptBytesOf(cluster)) - keptBytes)).toBeLessThan(10_000);

@@ -148,7 +148,8 @@ EVENTS.set("after a recovery", {
 EVENTS.set("after an export and an import into a cluster of another shape", {
   async once({ operator }, platform) {
     const target = platform.deploy({ HALO_CLUSTER: "target", HALO_SHARDS: "3" });
-    expect((await target.operator.import(await operator.export())).stored).toBeGreaterThan(40);
+    const file = await operator.export();
+    expect((await target.operator.import(file, { includesEvictable: true })).stored).toBeGreaterThan(40);
     return target;
   },
 });

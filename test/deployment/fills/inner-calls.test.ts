@@ -98,7 +98,7 @@ describe.each(INNER_CASES)("%s inside a %s", (through, phase) => {
         await shop.purge();
         const file = await shop.cluster.operator.export();
         await shop.halo.purge({ all: true });
-        await shop.cluster.operator.import(file);
+        await shop.cluster.operator.import(file, { includesEvictable: true });
         shop.source = () => shop.cluster.time.pass(2_000);
         expect(await shop.halo.count()).toBe(phase === "refresh" ? 3 : 2);
         expect((await shop.page(() => shop.read())).value).toBe("new");

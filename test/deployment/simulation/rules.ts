@@ -31,6 +31,7 @@ export const RULES = [
   "calm: a caller waits only for a running load",
   "calm: the pages of a crowd are cached a minute later",
   "calm: a restored value is equal",
+  "calm: a restore leaves out an evictable value",
   "calm: dead data stays bounded",
   "a call succeeds without a disturbance",
   "a call succeeds with a disturbance",

@@ -13,6 +13,7 @@ import { slotOf } from "../../../routing/slots.ts";
 import type { Topology } from "../../../routing/topology/topology.ts";
 import type { TopologyChange } from "../../../routing/topology/topology-change.ts";
 import type { ReplicaView } from "../../../routing/topology/topology-view.ts";
+import type { ImportReply } from "../../../worker/admin/admin-schemas.ts";
 import { type ShardView, standbysSchema } from "../../../worker/admin/admin-schemas.ts";
 import { withChosenMoves } from "../chosen-moves.ts";
 import { type Deployment, ORIGIN, TOKEN } from "./deployment.ts";
@@ -176,8 +177,9 @@ export class Operator {
     }
   }
 
-  async import(file: string): Promise<{ readonly entries: number; readonly stored: number }> {
-    return JSON.parse(await this.send("POST", "/admin/v1/import", file));
+  async import(file: string, { includesEvictable = false } = {}): Promise<ImportReply> {
+    const query = includesEvictable ? "?include_evictable=true" : "";
+    return JSON.parse(await this.send("POST", `/admin/v1/import${query}`, file));
   }
 
   /** Makes every object outside `region` unreachable, and deploys the variables that `halo-cache recover` would set. */

@@ -19,7 +19,10 @@ beforeAll(async () => {
     const value = new TextEncoder().encode(`ä value ${at}`);
     client.put({ key: storedKey("", `key ${at}`), value, contentType: "text/plain" });
   }
-  const found = await exportSegment({ client, now: () => NOW_MS }, { scope: SCOPE, cluster: "from-here", start: {} });
+  const found = await exportSegment(
+    { client, now: () => NOW_MS },
+    { scope: SCOPE, cluster: "from-here", start: {}, namespaces: new Map() },
+  );
   if ("status" in found) throw new Error(found.status);
   text = new TextDecoder().decode(found);
 });

@@ -10,6 +10,7 @@ import {
   withoutUnchanged,
 } from "../../../common/http/problem.ts";
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE } from "../../../common/keys/keyspace.ts";
+import { NO_NAMESPACES } from "../../../settings/namespace-settings.ts";
 import { portableSettings } from "../../../settings/portable.ts";
 import { parseNamespace } from "../../http/namespace.ts";
 import { NO_MEMORY } from "../../memory/request-memory.ts";
@@ -64,9 +65,10 @@ export const backupRoutes = [
       if (!(await deps.memory.reserve("reply", EXPORT_MEMORY_BYTES))) return problemReply(NO_MEMORY);
       const { cluster } = deps;
       const settings = portableSettings(deps.variables ?? {});
+      const namespaces = deps.settings.HALO_NAMESPACES ?? NO_NAMESPACES;
       const segment = await exportSegment(
         { client: deps.unguarded, now: deps.now, unlistedMain: () => c.env.homes.unlistedMain },
-        { scope, cluster, deployment: deps.deploymentTag?.(), home: c.var.home, start, settings },
+        { scope, cluster, deployment: deps.deploymentTag?.(), home: c.var.home, start, settings, namespaces },
       );
       deps.memory.settle("reply", segment instanceof Uint8Array ? segment.byteLength : 0);
       if (!(segment instanceof Uint8Array)) return refusalReply(segment);
@@ -95,16 +97,17 @@ export const backupRoutes = [
     ],
     async handler(c) {
       const { deps } = c.var;
-      const { mode = "if-absent", resume } = c.req.valid("query");
+      const { mode = "if-absent", resume, include_evictable } = c.req.valid("query");
       c.set("audited", { target: mode });
       const { body } = c.req.raw;
       if (body === null) return problemReply(problem("malformed-import", "the body is empty; expected an export"));
       const id = orThrow(await requestIdOf(c.req.raw.headers, [deps.principal.id, mode]));
       if (!(await deps.memory.reserve("body", IMPORT_MEMORY_BYTES))) return problemReply(NO_MEMORY);
       const reader = new BodyReader(deps.memory, body);
+      const namespaces = deps.settings.HALO_NAMESPACES ?? NO_NAMESPACES;
       const importer = new Importer(
-        { ...deps, client: deps.unguarded, shards: deps.topology.view.shards.length },
-        { mode, resume, id },
+        { ...deps, client: deps.unguarded, shards: deps.topology.view.shards.length, namespaces },
+        { mode, includesEvictable: include_evictable === "true", resume, id },
       );
       let failure: Problem | undefined;
       try {

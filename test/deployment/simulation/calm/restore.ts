@@ -12,17 +12,22 @@ export async function exportAndRestore(site: Site, meanwhile: () => Promise<void
   const exported = keys.map(({ model }) => model.at(backup.startMs));
   await meanwhile();
   const loss = await site.request({ label: "purge all", space }, (halo) => halo.purge({ all: true }));
-  const { startMs, endMs } = await admin(site, "import", backup.call.value);
+  const includesEvictable = site.random.chance(0.5);
+  const { startMs, endMs } = await admin(site, `import?include_evictable=${includesEvictable}`, backup.call.value);
   const again = await admin(site, `export?namespace=${space.namespace}`);
   for (const [at, { name, model }] of keys.entries()) {
     const values = exported[at] ?? [];
+    const [before, after] = [backup, again].map(({ call }) => keptFields(call.value, name));
     model.write(loss, [undefined]);
+    if (before?.evictable && !includesEvictable) {
+      site.check("calm: a restore leaves out an evictable value", after === undefined, again.call, values);
+      continue;
+    }
     model.write(
       { startMs, endMs },
       values.flatMap((value) => restored(value, { startMs, endMs })),
     );
     if (values.some((value) => mayHide(value, keptMs(value), again))) continue;
-    const [before, after] = [backup, again].map(({ call }) => keptFields(call.value, name));
     site.check(
       "calm: a restored value is equal",
       before !== undefined && isDeepStrictEqual(before, after),
@@ -40,7 +45,7 @@ function restored(value: Value | undefined, span: Span): readonly (Value | undef
   return mayHide(value, keptMs(value), span) ? [stored, undefined] : [stored];
 }
 
-function keptFields(file = "", key: string): object | undefined {
+function keptFields(file = "", key: string): { readonly evictable?: true } | undefined {
   const lines = file.split("\n").map((line) => JSON.parse(line || "{}"));
   const entry = lines.find((line) => line.key === key);
   return (

@@ -237,9 +237,11 @@ class Backups implements Workload {
       this.#add(space, key, { value: this.#values.get(value) ?? null, span, mode });
     const headers = { "Idempotency-Key": `import-${this.#imports++}`, "Content-Type": "application/x-ndjson" };
     const named = mode === "if-absent" && random.chance(0.5) ? undefined : { mode };
+    // The option must make no difference, because the namespace evicts nothing.
+    const option = random.pick([undefined, { include_evictable: "true" }]);
     let counted = 0;
     for (const { body, ...query } of drawRequests(random, backup.segments)) {
-      const line = `POST /admin/v1/import?${new URLSearchParams({ ...named, ...query })}`;
+      const line = `POST /admin/v1/import?${new URLSearchParams({ ...named, ...option, ...query })}`;
       const send = async () => this.#bodyOf(await httpCall(world, visit, { space, line, body, headers }));
       const request = { space, startMs: world.nowMs, endMs: NEVER };
       world.imports.push(request);
@@ -263,6 +265,7 @@ class Backups implements Workload {
     });
     const operator = new Operator(deployment);
     world.onClose.add(() => deployment.close());
+    // The new cluster lacks the namespace's rule `evict`, so only the file tells it to restore the evictable values.
     await operator.import(segments.join(""));
     const restored = entriesOf(await operator.export()).filter(({ namespace }) => namespace === space.namespace);
     const pairs = [...entries.values()].map((saved) => ({

@@ -2,6 +2,7 @@
 
 import { createHash } from "node:crypto";
 import { ALL_NAMESPACES, storedKey } from "../../../../common/keys/keyspace.ts";
+import { NO_NAMESPACES } from "../../../../settings/namespace-settings.ts";
 import type { ImportMode } from "../../../../worker/admin/admin-schemas.ts";
 import { decodeExportCursor, exportSegment } from "../../../../worker/admin/backup/exporter.ts";
 import { Importer } from "../../../../worker/admin/backup/importer.ts";
@@ -9,6 +10,7 @@ import { NOW_MS, StoreClient } from "../store-client.ts";
 
 export const SCOPE = { cluster: "tag", namespace: ALL_NAMESPACES, prefix: "" };
 export const bytes = (text: string) => new TextEncoder().encode(text);
+export const namespaces = NO_NAMESPACES;
 export const now = () => NOW_MS;
 /** Timers that fire at once. Tests count the pauses. */
 export const timers = {
@@ -30,7 +32,10 @@ export function filled(count = 8): StoreClient {
 export async function segment(client: StoreClient, cursor: string | null = null, scope = SCOPE): Promise<string> {
   const start = decodeExportCursor(scope, cursor ?? undefined);
   if (!start.ok) throw new Error(start.problem.detail);
-  const found = await exportSegment({ client, now }, { scope, cluster: "c", start: start.value, settings: { A: "b" } });
+  const found = await exportSegment(
+    { client, now },
+    { scope, cluster: "c", start: start.value, settings: { A: "b" }, namespaces },
+  );
   if ("status" in found) throw new Error(found.status);
   return new TextDecoder().decode(found);
 }
@@ -64,7 +69,7 @@ export async function imported(
   mode: ImportMode = "if-absent",
   { resume, id = "import", shards = 1 }: { resume?: string | undefined; id?: string; shards?: number } = {},
 ) {
-  const importer = new Importer({ client, timers, now, random: () => 0.5, shards }, { mode, resume, id });
+  const importer = new Importer({ client, timers, now, random: () => 0.5, shards, namespaces }, { mode, resume, id });
   const problem = await importer.run(streamOf(text));
   return { problem, ...importer.progress };
 }

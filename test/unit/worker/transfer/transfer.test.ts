@@ -28,6 +28,7 @@ import {
   endOf,
   filled,
   imported,
+  namespaces,
   now,
   resealed,
   SCOPE,
@@ -44,7 +45,7 @@ describe("what is exported", () => {
     for (const pieceBytes of [1, 7, 100_000]) {
       const target = new StoreClient();
       const importer = new Importer(
-        { client: target, timers, now, random: Math.random, shards: 1 },
+        { client: target, timers, now, random: Math.random, shards: 1, namespaces },
         { mode: "if-absent", resume: undefined, id: "import" },
       );
       expect(await importer.run(streamOf(text, pieceBytes))).toBeUndefined();
@@ -366,7 +367,7 @@ describe("a file that is not whole", () => {
       },
     });
     const importer = new Importer(
-      { client: new StoreClient(), timers, now, random: Math.random, shards: 1 },
+      { client: new StoreClient(), timers, now, random: Math.random, shards: 1, namespaces },
       { mode: "if-absent", resume: undefined, id: "import" },
     );
     expect(await importer.run(body)).toMatchObject({ slug: "malformed-import" });
@@ -473,7 +474,7 @@ describe("an import that stops half way", () => {
       const clock = new ManualClock();
       const startMs = clock.nowMs;
       const importer = new Importer(
-        { client, timers: clock, now, random: () => jitter, shards: 1 },
+        { client, timers: clock, now, random: () => jitter, shards: 1, namespaces },
         { mode: "if-absent", resume: undefined, id: "import" },
       );
       expect(await clock.until(importer.run(streamOf(await segment(filled(1)))))).toMatchObject({
