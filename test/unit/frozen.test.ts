@@ -11,6 +11,8 @@ import { projectRoot } from "../../tools/local/project.ts";
 /** The SHA-256 hash of each file. */
 const FROZEN = {
   "test/deployment/golden/export-1.ndjson": "a76b77602e9b0fe14cf89567a0d78c075103ab635d77c177b04098a485865b7d",
+  "test/deployment/golden/export-2.ndjson": "8393b3665ed41fc7b0e5c20ffe6214eec0aa873f4bcbe80db2bc86acb78d8799",
+  "test/deployment/golden/export-3.ndjson": "347f59c44f09e92688d774c10f6d0fd9de9c911be6096b3697044b66e0953586",
   "test/deployment/golden/format-4.json.br": "9bba42f62998fa107a120d6a57dd1d7c6811242861cfdeee8469673fb4578b1f",
   "test/deployment/golden/format-4.measured.json": "a5c8c9a201d794e82300938fc7387ebcd08fbc8ef7e780cba940e9ed82b992dd",
   "test/deployment/golden/format-4-compacted.export.ndjson.br":

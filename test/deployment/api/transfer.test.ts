@@ -65,7 +65,7 @@ describe("an export", () => {
   test("holds every key of every namespace once, and ends with its count", async () => {
     const lines = linesOf(await exported());
     const entries = lines.filter(({ type }) => type === "entry");
-    expect(lines[0]).toMatchObject({ halo: "export", version: 2, cluster: "halo", namespace: null, cursor: null });
+    expect(lines[0]).toMatchObject({ halo: "export", version: 3, cluster: "halo", namespace: null, cursor: null });
     expect(lines.at(-1)).toMatchObject({ type: "end", complete: true, cursor: null });
     expect(entries.map(({ namespace, key }) => `${namespace}/${key}`).sort()).toEqual(
       [...Object.keys(KEYS).map((key) => `/${key}`), "/t/large", "/sliding", "shop/cart"].sort(),
@@ -155,7 +155,7 @@ describe("an import", () => {
       [file.replace(btoa("socks"), btoa("shoes")), "malformed-import"],
       [file.slice(0, -10), "malformed-import"],
       [file.replace(/\{"type":"end".*\n/, ""), "malformed-import"],
-      [file.replace('"version":2', '"version":3'), "unsupported-import"],
+      [file.replace('"version":3', '"version":4'), "unsupported-import"],
       ["", "malformed-import"],
       ["{}\n", "malformed-import"],
     ];

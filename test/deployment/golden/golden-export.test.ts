@@ -59,7 +59,29 @@ test("the values of the checked-in export are imported", () =>
     expect(await halo.at("oc").get("name")).toBe("oc");
   }));
 
-test("its settings are imported, with a note for each value that a deployment would refuse", async () => {
+/**
+ * Each file has the tag `User:Ada` on a kept value, on an evictable one, and on one that got it from Cache-Tag. It also
+ * has an evictable value in a namespace with `"evict": false`.
+ */
+test.for([
+  { version: 2, tag: "user:ada", afterPurge: undefined },
+  { version: 3, tag: "User:Ada", afterPurge: "Ada" },
+])("the values and tags of an export of version $version keep their meaning", ({ version, tag, afterPurge }) =>
+  withCluster(VARIABLES, async (cluster) => {
+    const { halo } = cluster;
+    const file = path.join(import.meta.dirname, `export-${version}.ndjson`);
+    const { stdout } = await runCli(cluster, ["import", file]);
+    expect(stdout).toBe("3 stored, 0 skipped, 0 expired, 1 evictable left out\n");
+    expect(await halo.at("oc").namespace("ledger").get("entry")).toBe(7);
+    await succeed(cluster, "import", file, "--include-evictable");
+    expect(await halo.getMany(["session", "cached", "page"])).toEqual(["Ada", "tea", "html"]);
+    expect((await halo.head("session"))?.tags).toEqual([tag]);
+    await halo.purge({ tags: ["USER:ADA"] });
+    expect(await halo.getMany(["session", "cached", "page"])).toEqual([afterPurge, undefined, undefined]);
+  }),
+);
+
+test("the settings of the export of version 1 are imported, with a note for each value that a deployment would refuse", async () => {
   const file = await temporaryFile("halo.env");
   expect(
     await withCluster(VARIABLES, (cluster) => runCli(cluster, ["import", FILE, "--settings", file])),
@@ -89,6 +111,6 @@ test("an export of version 1 that has stopped within a value is resumed after th
     await succeed(cluster, "export", file, "--resume");
   });
   const versions = (await readFile(file, "utf8")).match(/(?<="halo":"export","version":)\d+/g);
-  expect(versions?.join("")).toMatch(/^112+$/);
+  expect(versions?.join("")).toMatch(/^113+$/);
   expect(contentOf(await restored(file, golden.atMs))).toEqual(contentOf(exported));
 });

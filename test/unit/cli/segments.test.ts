@@ -93,8 +93,8 @@ describe("a file of an export", () => {
   });
 
   test("is faulty in its first line if its format version is newer", async () => {
-    const newer = text.replace('"version":2', '"version":3');
-    expect((await scanOf(newer)).fault).toBe("line 1 has format version 3; expected at most 2");
+    const newer = text.replace('"version":3', '"version":4');
+    expect((await scanOf(newer)).fault).toBe("line 1 has format version 4; expected at most 3");
   });
 
   test("is faulty from the second segment on if that does not continue the first, which stays valid", async () => {

@@ -3,8 +3,11 @@
 
 import { fileDecoder, fileText } from "../../../common/file-text.ts";
 
-/** Version 2 has the field `evictable`. A file may have segments of both versions, if its export was resumed. */
-export const FORMAT_VERSION = 2;
+/**
+ * Version 2 adds `evictable` to the lines. Version 3 adds `exactTags` to the entries, and `evict` to the header. A file
+ * may have segments of several versions, if its export was resumed.
+ */
+export const FORMAT_VERSION = 3;
 
 /**
  * The longest line. It has room for a value of 1 MiB in base64, with the longest key and metadata and every character

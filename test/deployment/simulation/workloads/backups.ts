@@ -361,6 +361,7 @@ function matches(entry: Entry, { text, options, call }: Value): boolean {
     entry.value === text &&
     entry.contentType === "application/json" &&
     entry.evictable === (options.evictable || undefined) &&
+    entry.exactTags === ((options.tags !== undefined && !options.evictable) || undefined) &&
     kept.every((name) => isDeepStrictEqual(entry[name], options[name])) &&
     untilMs >= freshUntilMs(options, call.startMs) - EXPIRY_SLACK_MS &&
     // An import starts a sliding lifetime again.

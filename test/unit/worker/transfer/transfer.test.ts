@@ -328,7 +328,7 @@ describe("a file that is not whole", () => {
   });
 
   test("is refused with the reason if it has a newer version", async () => {
-    const text = (await segment(filled(2))).replace('"version":2', '"version":3');
+    const text = (await segment(filled(2))).replace('"version":3', '"version":4');
     expect(await imported(new StoreClient(), text)).toMatchObject({
       problem: { slug: "unsupported-import" },
       stored: 0,
