@@ -20,7 +20,7 @@ export async function exportAndRestore(site: Site, meanwhile: () => Promise<void
     const [before, after] = [backup, again].map(({ call }) => keptFields(call.value, name));
     model.write(loss, [undefined]);
     if (before?.evictable && !includesEvictable) {
-      site.check("calm: a restore leaves out an evictable value", after === undefined, again.call, values);
+      site.check("calm: a restore returns the right values", after === undefined, again.call, values);
       continue;
     }
     model.write(
@@ -29,7 +29,7 @@ export async function exportAndRestore(site: Site, meanwhile: () => Promise<void
     );
     if (values.some((value) => mayHide(value, keptMs(value), again))) continue;
     site.check(
-      "calm: a restored value is equal",
+      "calm: a restore returns the right values",
       before !== undefined && isDeepStrictEqual(before, after),
       again.call,
       values,
