@@ -117,8 +117,9 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
       for (const key of named("soft:")) {
         expect(await halo.getEntry(key, text, { maxStaleMs: "any" })).toMatchObject({ value: "v", isStale: true });
       }
-      // The golden files of formats 4 and 5 have this tag in lower case.
-      expect((await halo.head("city"))?.tags).toBeOneOf([["São Paulo, 東京"], ["são paulo, 東京"]]);
+      expect((await halo.head("city"))?.tags).toEqual(["São Paulo, 東京"]);
+      await halo.purge({ tags: ["são paulo, 東京"] });
+      expect(await halo.get("city", text)).toBe("v");
       await halo.purge({ tags: ["kept"] });
       expect(await valuesOf(halo, named("kept:"))).toEqual(none);
     };

@@ -26,6 +26,11 @@ import { replay } from "./replay.ts";
 
 const SLOT_KEYS = ["a", "user:7", "{user:7}/cart", "{}a", "é 😀", "k".repeat(500)];
 
+const SINCE_FORMAT_6 = [
+  ...["purge", "delete", "touch"].flatMap((kind) => [`${kind} with barrier`, `${kind} with sparesKept`]),
+  ...["put with hasExactTags", "tombstone of a spelling", "tombstone with sparesKept"],
+];
+
 /** A follower may lack the last entries. One of these two replicas is in every majority, so it has the whole log. */
 const replayAll = ({ objects }: Golden) =>
   objects.flatMap(({ name, database }) => {
@@ -71,6 +76,7 @@ describe.each(sets)("the checked-in cluster of format %s", (set) => {
       ...MUTATION.names.filter((kind) => set !== "4" || kind !== "compact").map((kind) => `mutation ${kind}`),
       ...METADATA_RECORD.names.map((kind) => `record ${kind}`),
       ...(hasFormat4 ? [] : ["evictable put", "evictable stage", "end user's put"]),
+      ...(Number.parseInt(set, 10) < 6 ? [] : SINCE_FORMAT_6),
     ];
     const found = new Set(replayed.flatMap(({ kinds }) => [...kinds]));
     expect(all.filter((kind) => !found.has(kind))).toEqual([]);
@@ -113,6 +119,13 @@ describe.each(sets)("the checked-in cluster of format %s", (set) => {
       const { shards } = await operator.admin.cluster();
       const isAllKept = shards.every(({ bytes, capacity }) => Number(capacity?.keptBytes) >= bytes);
       expect(isAllKept).toBe(hasFormat4);
+    }));
+
+  test("has tags that a purge matches in any case only before format 6", () =>
+    withGolden(async ({ halo }) => {
+      const other = halo.at("oc");
+      await halo.purge({ tags: ["NAMES"] });
+      expect(await other.get("name")).toBe(Number.parseInt(set, 10) < 6 ? undefined : "oc");
     }));
 
   test("has a second home, which keeps its versions and which a purge reaches", () =>

@@ -121,6 +121,7 @@ export async function recordCluster(cluster: Cluster): Promise<Golden> {
   for (const name of namespaces) values[name] = await valuesIn(halo.namespace(name));
   const exported = entriesIn(await operator.export());
   await purgeAll(halo.namespace("recent-purges"));
+  await repeatPurges(halo.namespace("recent-purges"));
   deployment.onCall = (call) => (isStep(call.args, "finish") ? new Promise(() => {}) : undefined);
   await transact(halo.namespace(OPEN_TRANSACTION));
   await time.pass(100);
@@ -176,6 +177,12 @@ async function purgeAll(halo: Halo): Promise<void> {
   for (const key of KEYS) await halo.set(key, key, text, { tags: ["tag"] });
   await halo.purge({ tags: ["tag"], prefixes: ["a"] });
   await halo.purge({ all: true });
+}
+
+/** A purge whose idempotency key is known finds no barrier, and so purges the evictable values again. */
+async function repeatPurges(halo: Halo): Promise<void> {
+  for (const soft of [false, false, true, true])
+    await halo.purge({ keys: KEYS, tags: ["user:Ada"], soft }, { idempotencyKey: "repeated" });
 }
 
 /** The remembered outcome of this transaction says that an extension of the lifetime is due. */

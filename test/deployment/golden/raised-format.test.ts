@@ -1,5 +1,5 @@
-// An object of format 4 stores 5 when it opens, and always before any data of format 5. The earlier release here is this
-// one with the number 4. golden.test.ts opens the data that the real one has written.
+// An object of format 5 stores 6 when it opens, and always before any data of format 6. The earlier release here is this
+// one with the number 5. golden.test.ts opens the data that the real one has written.
 
 import { describe, expect, test } from "vitest";
 import { checkFormat } from "../../../cli/doctor/format.ts";
@@ -16,7 +16,7 @@ import { readKey } from "../../support/platform/object-storage.ts";
 
 const ONE = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" };
 const THREE = { ...ONE, HALO_REPLICAS: "3" };
-const FORMAT_4 = releaseWith(withFormats(4, 4));
+const FORMAT_5 = releaseWith(withFormats(4, 5));
 
 function deploy({ deployment }: Cluster, release: Release, names = /./): void {
   deployment.releaseOf = (name) => (names.test(name) ? release : THIS_RELEASE);
@@ -34,16 +34,16 @@ function open({ time }: Cluster, object: ObjectHost): Promise<unknown> {
   return time.until(object.call(object.className === "HaloDirectory" ? "health" : "storedTopology", [object.name]));
 }
 
-async function writeInFormat4(cluster: Cluster): Promise<void> {
-  deploy(cluster, FORMAT_4);
+async function writeInFormat5(cluster: Cluster): Promise<void> {
+  deploy(cluster, FORMAT_5);
   await cluster.halo.set("order", "paid");
   await cluster.operator.untilHibernated();
 }
 
-test("every kind of object stores 5 when it opens, only once, and format 4 then refuses it unchanged", () =>
+test("every kind of object stores 6 when it opens, only once, and format 5 then refuses it unchanged", () =>
   withCluster({ ...THREE, HALO_STANDBY: "enam", HALO_READ_REPLICAS: "apac" }, async (cluster) => {
     const { deployment, halo, operator, time } = cluster;
-    await writeInFormat4(cluster);
+    await writeInFormat5(cluster);
     const far = deployment.client({}, "apac");
     for (let read = 0; read < 3; read++) await far.get(`absent ${read}`, { consistency: "eventual" });
     await time.pass(120_000);
@@ -52,7 +52,7 @@ test("every kind of object stores 5 when it opens, only once, and format 4 then 
     expect(objects.map(({ name }) => name).join()).toMatch(/:directory/);
     expect(objects.filter(({ name }) => /:r1\d\d:/.test(name))).toHaveLength(2);
     const before = databasesOf(objects);
-    expect(new Set(objects.map(formatOf))).toEqual(new Set([4]));
+    expect(new Set(objects.map(formatOf))).toEqual(new Set([5]));
 
     const inserts: string[] = [];
     for (const { disk, name } of objects)
@@ -62,25 +62,25 @@ test("every kind of object stores 5 when it opens, only once, and format 4 then 
       for (const object of objects) await open(cluster, object);
       expect(inserts).toEqual(objects.map(({ name }) => name));
     }
-    const raised = before.map(({ keys, tables }) => ({ tables, keys: { ...keys, [FORMAT_KEY]: 5 } }));
+    const raised = before.map(({ keys, tables }) => ({ tables, keys: { ...keys, [FORMAT_KEY]: 6 } }));
     expect(databasesOf(objects)).toEqual(raised);
 
-    deploy(cluster, FORMAT_4);
-    for (const object of objects) await expect(open(cluster, object)).rejects.toThrow("the stored data has format 5");
+    deploy(cluster, FORMAT_5);
+    for (const object of objects) await expect(open(cluster, object)).rejects.toThrow("the stored data has format 6");
     await expect(halo.set("order", "lost")).rejects.toMatchObject({ status: 503 });
     expect(databasesOf(objects)).toEqual(raised);
     deploy(cluster, THIS_RELEASE);
     expect(await halo.get("order")).toBe("paid");
   }));
 
-test("format 4 restores its export into a cluster of another name, beside the upgraded one", () =>
+test("format 5 restores its export into a cluster of another name, beside the upgraded one", () =>
   withCluster(THREE, async (cluster) => {
     const { deployment, halo, operator } = cluster;
-    await writeInFormat4(cluster);
+    await writeInFormat5(cluster);
     const file = await operator.export();
     deploy(cluster, THIS_RELEASE);
     for (const object of objectsOf(cluster)) await open(cluster, object);
-    deployment.releaseOf = () => FORMAT_4;
+    deployment.releaseOf = () => FORMAT_5;
     deployment.deploy({ HALO_CLUSTER: "again" });
     expect(await operator.import(file)).toMatchObject({ stored: 1 });
     expect(await halo.get("order")).toBe("paid");
@@ -98,30 +98,30 @@ test("an empty object stays empty when it opens", () =>
 
 test("status and doctor show each replica's format until the deployment is finished", () =>
   withCluster(THREE, async (cluster) => {
-    await writeInFormat4(cluster);
-    deploy(cluster, FORMAT_4, /:r[12]:/);
+    await writeInFormat5(cluster);
+    deploy(cluster, FORMAT_5, /:r[12]:/);
     expect(await formatCheck(cluster)).toMatchObject({
       verdict: "warn",
-      text: "5 (code supports formats 4 to 5) on 1 replica; 4 (code supports format 4) on 2 replicas",
+      text: "6 (code supports formats 4 to 6) on 1 replica; 5 (code supports formats 4 to 5) on 2 replicas",
       advice: "finish the deployment",
     });
     deploy(cluster, THIS_RELEASE);
     expect(await formatCheck(cluster)).toMatchObject({
       verdict: "pass",
-      text: "5 (code supports formats 4 to 5) on 3 replicas",
+      text: "6 (code supports formats 4 to 6) on 3 replicas",
     });
   }));
 
 describe.each(sweep(["rowsWritten", "databaseFull"] as const))("if the first start meets the limit %s", (limit) => {
-  /** Upgrades while no insert succeeds. `unmarked` collects the inserts into the tables of an object of format 4. */
+  /** Upgrades while no insert succeeds. `unmarked` collects the inserts into the tables of an object of format 5. */
   async function upgradeAtLimit(cluster: Cluster) {
-    await writeInFormat4(cluster);
+    await writeInFormat5(cluster);
     const state = { isAtLimit: true, unmarked: [] as string[] };
     for (const object of objectsOf(cluster)) {
       object.disk.onStatement = (query) => {
         if (!query.startsWith("INSERT")) return;
         if (state.isAtLimit) throw new Error(PLATFORM_ERRORS[limit]);
-        if (!query.includes("_cf_KV") && formatOf(object) !== 5) state.unmarked.push(query);
+        if (!query.includes("_cf_KV") && formatOf(object) !== 6) state.unmarked.push(query);
       };
     }
     deploy(cluster, THIS_RELEASE);
@@ -137,16 +137,36 @@ describe.each(sweep(["rowsWritten", "databaseFull"] as const))("if the first sta
       // Three full voters cannot elect a leader, with or without an upgrade.
       const name = limit === "databaseFull" && variables === THREE ? "HaloUnknownOutcomeError" : "HaloFullError";
       await expect(halo.set("refused", "value")).rejects.toMatchObject({ name });
-      expect((await formatCheck(cluster)).text).toMatch(/^4 \(code supports formats 4 to 5\) on \d replicas?$/);
+      expect((await formatCheck(cluster)).text).toMatch(/^5 \(code supports formats 4 to 6\) on \d replicas?$/);
 
       state.isAtLimit = false;
       await operator.until("the limit has ended", () =>
         halo.set("page", "html", { evictable: true }).then(Boolean, () => false),
       );
-      await operator.until("all voters have the write", () => votersOf(cluster).every((one) => formatOf(one) === 5));
-      expect((await formatCheck(cluster)).text).toMatch(/^5 \(code supports formats 4 to 5\) on \d replicas?$/);
+      await operator.until("all voters have the write", () => votersOf(cluster).every((one) => formatOf(one) === 6));
+      expect((await formatCheck(cluster)).text).toMatch(/^6 \(code supports formats 4 to 6\) on \d replicas?$/);
       expect(state.unmarked).toEqual([]);
       expect(await halo.getMany(["order", "page"])).toEqual(["paid", "html"]);
+    }),
+  );
+});
+
+describe("while releases are mixed, a purge of a tag fails, and removes nothing", () => {
+  const SPELLING = ", spelling: optional(tagField)";
+
+  test.each([
+    ["an earlier edge", /^edge$/, releaseWith(["spelling: isTag(exact) ? exact : lower", "spelling: undefined"])],
+    ["earlier shards", /:r\d:/, releaseWith([SPELLING, ""])],
+  ])("with %s", (_, names, release) =>
+    withCluster(ONE, async (cluster) => {
+      const purge = () => cluster.halo.purge({ tags: ["user:Ada"] });
+      await cluster.halo.set("session", 1, { tags: ["user:Ada"] });
+      deploy(cluster, release, names);
+      await expect(purge()).rejects.toMatchObject({ slug: "purge-incomplete" });
+      expect(await cluster.halo.get("session")).toBe(1);
+      deploy(cluster, THIS_RELEASE);
+      await purge();
+      expect(await cluster.halo.get("session")).toBeUndefined();
     }),
   );
 });

@@ -59,6 +59,8 @@ export function replay(database: DatabaseDump) {
       for (const mutation of batch.mutations) {
         kinds.add(`mutation ${mutation.kind}`);
         if ("isEvictable" in mutation && mutation.isEvictable === true) kinds.add(`evictable ${mutation.kind}`);
+        for (const field of ["hasExactTags", "barrier", "sparesKept"])
+          if (field in mutation) kinds.add(`${mutation.kind} with ${field}`);
         if ("isEndUser" in mutation && mutation.isEndUser === true) kinds.add(`end user's ${mutation.kind}`);
       }
       store.apply(batch);
@@ -70,7 +72,12 @@ export function replay(database: DatabaseDump) {
   }
   storage.stageRows(store.checkpointDelta());
   storage.saveCheckpoint(store.state, storage.lastIndex);
-  for (const { kind } of storage.shardMetadata()) kinds.add(`record ${kind}`);
+  for (const record of storage.shardMetadata()) {
+    kinds.add(`record ${record.kind}`);
+    if ("lowerName" in record) kinds.add("tombstone of a spelling");
+    if ("repeats" in record && record.repeats?.some(({ sparesKept }) => sparesKept))
+      kinds.add("tombstone with sparesKept");
+  }
   const chunks = [storage.exportChunk(undefined)];
   for (let next = chunks[0]?.next; next !== undefined; next = chunks.at(-1)?.next)
     chunks.push(storage.exportChunk(next));

@@ -18,9 +18,9 @@ const ENCODES = "function encodeBatch(batch) {";
 
 const NEXT = releaseWith(...NEXT_RELEASE_EDITS);
 
-/** Has finalized its upgrade: its objects have format 6, another checksum and another table. */
+/** Has finalized its upgrade: its objects have format 7, another checksum and another table. */
 const FINALIZED = releaseWith(
-  withFormats(6, 6),
+  withFormats(7, 7),
   ["return hashBytes(data, place +", "return hashBytes(data, 1 + place +"],
   ["SELECT 1 FROM meta LIMIT 0", "CREATE TABLE IF NOT EXISTS later (id INTEGER); SELECT 1 FROM meta LIMIT 0"],
 );
@@ -136,11 +136,11 @@ test("status and doctor show the formats that the replicas support", () =>
       await cluster.operator.shards();
       return checkFormat(await cluster.operator.admin.cluster());
     };
-    expect(await check()).toMatchObject({ verdict: "pass", text: "5 (code supports formats 4 to 5) on 3 replicas" });
+    expect(await check()).toMatchObject({ verdict: "pass", text: "6 (code supports formats 4 to 6) on 3 replicas" });
     deploy(cluster, NEXT, /:r0:/);
     expect(await check()).toMatchObject({
       verdict: "warn",
-      text: expect.stringMatching(/^5 .*formats 4 to 6\) on 1 replica; .* on 2 replicas/),
+      text: expect.stringMatching(/^6 .*formats 4 to 7\) on 1 replica; .* on 2 replicas/),
     });
   }));
 
@@ -148,13 +148,13 @@ describe("data of a format that this release does not support", () => {
   const EARLIER = releaseWith(withFormats(3, 3));
   const UNVERSIONED = releaseWith(
     ["kv.put(FORMAT_KEY, WRITTEN_FORMAT)", ";"],
-    ["const format = kv.get(FORMAT_KEY);", "const format = 5;"],
+    ["const format = kv.get(FORMAT_KEY);", "const format = 6;"],
   );
 
   test.each(
     sweep([
       ["an earlier format", EARLIER, "the stored data has format 3"],
-      ["a later format", FINALIZED, "the stored data has format 6"],
+      ["a later format", FINALIZED, "the stored data has format 7"],
       ["no format", UNVERSIONED, "the stored data has no format number"],
     ]),
   )("is refused and left unchanged: %s", (_, release, reason) =>
@@ -189,7 +189,7 @@ describe("data of a format that this release does not support", () => {
       }
       await time.pass(3_600_000);
       expect(databases(cluster).slice(0, before.length)).toEqual(before);
-      expect(logged(cluster, "unsupported_format")[0]).toMatch(/supports formats 4 to 5.*deploy the release/);
+      expect(logged(cluster, "unsupported_format")[0]).toMatch(/supports formats 4 to 6.*deploy the release/);
 
       deploy(cluster, release);
       expect(await halo.get("k")).toBe("value");

@@ -8,10 +8,10 @@ export function withFormats(min: number, max: number): Edit {
   return [`FORMATS = { min: ${FORMATS.min}, max: ${FORMATS.max} }`, `FORMATS = { min: ${min}, max: ${max} }`];
 }
 
-/** Appends a field to `put`. `isEvictable` keeps its position before it, and gets its type from the line that follows. */
+/** Appends a field to `put`. The flags keep their positions before it, and get their types from the lines that follow. */
 export const KNOWS_FIELD: Edit = [
   "replacedTags: optional(TAGS)",
-  "replacedTags: optional(TAGS), isEvictable: undefined, hint: optional(TAGS)",
+  "replacedTags: optional(TAGS), isEvictable: undefined, hasExactTags: undefined, hint: optional(TAGS)",
 ];
 export const PACKS = "function pack(message) {";
 

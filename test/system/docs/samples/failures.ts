@@ -254,7 +254,7 @@ export const CONFIGURATION_FAILURES: Readonly<Record<string, Scenario>> = {
   format: {
     variables: ONE_SHARD,
     async run(cluster, recorder) {
-      const later = releaseWith(withFormats(6, 6));
+      const later = releaseWith(withFormats(7, 7));
       cluster.deployment.releaseOf = () => later;
       await start(cluster);
       cluster.deployment.releaseOf = () => THIS_RELEASE;
