@@ -39,6 +39,10 @@ test("a backup and its restore", () =>
 
     await reader.run("Undo a restore");
     expect(await halo.getMany(["user:1", "user:2"])).toEqual(["newer", undefined]);
+
+    const moved = await reader.deploy(settings);
+    await reader.run("Move a cluster");
+    expect(await moved.halo.count()).toBe(KEYS);
   }));
 
 async function deployWithStandby(reader: Reader): Promise<Cluster> {
