@@ -10,7 +10,6 @@ export type {
   LimitMutation,
   Outcome,
   Parts,
-  PurgeAttempt,
   PurgeScope,
   PutMutation,
   ReturnedValue,

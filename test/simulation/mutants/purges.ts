@@ -35,7 +35,7 @@ export const PURGES: readonly Mutant[] = [
     name: "lease-misses-new-tag",
     mistake: "the leader advances the revision of a fill past a purge of a tag that only the loaded value has",
     file: "durable/shard/mechanisms/fill-leases.ts",
-    find: "lease.hasPurgedTag ? token : this.#tokenNow()",
+    find: "lease.isPurged ? token : this.#tokenNow()",
     replace: "this.#tokenNow()",
     deployment: { workloads: ["loads"], faults: [] },
   },
@@ -43,15 +43,15 @@ export const PURGES: readonly Mutant[] = [
     name: "fill-passes-open-entries",
     mistake: "the log does not check a fill that the leader has checked against its applied entries",
     file: "durable/shard/mechanisms/fill-leases.ts",
-    find: "return admitted(lease.hasPurgedTag ? token : this.#tokenNow(), lease.tags);",
+    find: "return admitted(lease.isPurged ? token : this.#tokenNow(), lease.tags);",
     replace:
-      "return lease.hasPurgedTag ? admitted(token, lease.tags) : { mutation: { ...mutation, fillToken: undefined } };",
+      "return lease.isPurged ? admitted(token, lease.tags) : { mutation: { ...mutation, fillToken: undefined } };",
   },
   {
     name: "other-keys-refuse-fill",
     mistake: "the log checks the whole load, so applied writes of other keys refuse its value",
     file: "durable/shard/mechanisms/fill-leases.ts",
-    find: "lease.hasPurgedTag ? token : this.#tokenNow()",
+    find: "lease.isPurged ? token : this.#tokenNow()",
     replace: "token",
   },
   {

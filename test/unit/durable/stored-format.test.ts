@@ -1,6 +1,7 @@
 // The tables of an object that could not raise its format when it opened.
 
 import { expect, onTestFinished, test } from "vitest";
+import { FORMATS } from "../../../common/format.ts";
 import { FORMAT_KEY, openFormat, tablesWithFormat } from "../../../durable/persistence/stored-format.ts";
 import { PLATFORM_ERRORS } from "../../../tools/platform/profiles.ts";
 import { createPlatformTables, objectStorage } from "../../support/platform/object-storage.ts";
@@ -49,5 +50,5 @@ test("the format is stored again after a transaction that was rolled back", () =
   expect(() => tables.transactionSync(insertAndFail)).toThrow("rolled back");
   expect(kv.get(FORMAT_KEY)).toBe(4);
   insert();
-  expect(kv.get(FORMAT_KEY)).toBe(5);
+  expect(kv.get(FORMAT_KEY)).toBe(FORMATS.max);
 });

@@ -178,7 +178,7 @@ describe("bytes that cannot be read", () => {
   it.each<[string, unknown]>([
     ["a mutation kind", [1, [[99, 1, "a"]]]],
     ["a field of a put", [1, [[0, 1, "a", null, new Uint8Array(1), "", ...new Array(13).fill(null), "new"]]]],
-    ["a field of a delete", [1, [[1, 1, "a", null, null, null, "intent"]]]],
+    ["a field of a delete", [1, [[1, 1, "a", ...Array(5).fill(null), "intent"]]]],
     ["a field of the header", [1, [[1, 1, "a", [...Array(8).fill(null), "intent"]]]]],
     ["a field of the batch", [1, [], "field"]],
   ])("are refused if a newer release added %s", (_what, wire) => {
