@@ -36,6 +36,10 @@ const TRICKLE_VISITS = 10;
 const ERASURE_SHARE = 0.5;
 /** In this share of the runs with one drawn workload, the workload `batches` joins it. */
 const BATCHES_SHARE = 0.4;
+/** In this share of the runs with one or two drawn workloads, the workload `purges` joins them. */
+const PURGES_SHARE = 0.3;
+/** These workloads join the drawn ones. */
+const JOINING = ["erasure", "batches", "purges"];
 
 export interface RunOptions {
   /** Replaces the drawn workloads. */
@@ -105,13 +109,14 @@ function planRun(world: World, options: RunOptions) {
 }
 
 function drawWorkloads(random: SeededRandom): readonly string[] {
-  const others = Object.keys(WORKLOADS).filter((name) => name !== "erasure" && name !== "batches");
+  const others = Object.keys(WORKLOADS).filter((name) => !JOINING.includes(name));
   const drawn = random.shuffled(others).slice(0, 1 + random.below(3));
   // A small storage budget would refuse the writes of other workloads, and drifting clocks would break their rules.
   if (drawn[0] === "capacity" || drawn[0] === "hits") return [drawn[0]];
-  if (drawn.length === 1) return random.fork("has batches").chance(BATCHES_SHARE) ? [...drawn, "batches"] : drawn;
-  if (!random.fork("has erasure").chance(ERASURE_SHARE)) return drawn;
-  return drawn.length === 2 ? [...drawn, "erasure"] : ["erasure"];
+  if (drawn.length === 1 && random.fork("has batches").chance(BATCHES_SHARE)) return [...drawn, "batches"];
+  if (drawn.length > 1 && random.fork("has erasure").chance(ERASURE_SHARE))
+    return drawn.length === 2 ? [...drawn, "erasure"] : ["erasure"];
+  return drawn.length < 3 && random.fork("has purges").chance(PURGES_SHARE) ? [...drawn, "purges"] : drawn;
 }
 
 async function runAndJudge(world: World, storm: Storm, workloads: readonly Workload[]): Promise<void> {

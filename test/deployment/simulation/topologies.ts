@@ -1,11 +1,14 @@
 // Every topology that the Directories have stored, with its time. Only the checkers and the choice of faults use this.
 
+import { storedKey } from "../../../common/keys/keyspace.ts";
 import { homeOfCluster } from "../../../routing/regions/homes.ts";
 import type { Region } from "../../../routing/regions/region.ts";
+import { slotOf } from "../../../routing/slots.ts";
 import { replicaName } from "../../../routing/topology/replica-name.ts";
 import type { ShardPlacement, Topology } from "../../../routing/topology/topology.ts";
 import type { Commit } from "../../support/platform/object-host.ts";
 import { readKey } from "../../support/platform/object-storage.ts";
+import type { Space } from "./call.ts";
 
 /** The key under which itty-durable stores the document. */
 const DOCUMENT_KEY = "data";
@@ -42,6 +45,14 @@ export class Topologies {
     const earlier = this.all.filter((published) => published.home === home && published.atMs <= untilMs);
     const first = earlier.findLastIndex(({ atMs }) => atMs <= fromMs);
     return first === -1 ? [] : earlier.slice(first).map(({ topology }) => topology);
+  }
+
+  /** Whether the key's slot has changed its owner, or was moving, at some time between the two. */
+  hasMoved({ home, namespace }: Space, key: string, fromMs: number, untilMs: number): boolean {
+    const slot = slotOf(storedKey(namespace, key));
+    const topologies = this.during(home, fromMs, untilMs);
+    const isMoving = topologies.some(({ moves = [] }) => moves.some((move) => move.slot === slot));
+    return isMoving || new Set(topologies.map(({ slots }) => slots[slot])).size > 1;
   }
 }
 

@@ -13,6 +13,7 @@ import { locks } from "./locks.ts";
 import { migration } from "./migration.ts";
 import { monitoring } from "./monitoring.ts";
 import { neighbour } from "./neighbour.ts";
+import { purges } from "./purges.ts";
 import { registers } from "./registers.ts";
 import { responses } from "./responses.ts";
 import { transactions } from "./transactions.ts";
@@ -37,5 +38,6 @@ export const WORKLOADS: Readonly<Record<string, WorkloadFactory>> = {
   capacity,
   hits,
   batches,
+  purges,
   erasure: (world, _, isAlone) => new Erasure(world, isAlone),
 };
