@@ -52,9 +52,8 @@ export class NestedPage {
     await this.#requests(0, random.below(3));
     if (random.chance(0.7)) {
       this.#edition++;
-      // A page that is loaded during a purge needs a second one (docs/reference/edge-cases.md).
-      if (random.chance(0.3)) await Promise.all([this.#purge(), this.#requests(2, 1)]);
-      await this.#purge();
+      const hasVisitors = random.chance(0.3);
+      await Promise.all([this.#purge(), hasVisitors && this.#requests(2, 1)]);
       this.#purgedMs.push(world.nowMs);
     }
     await this.#requests(1 + random.below(3), random.below(3));
