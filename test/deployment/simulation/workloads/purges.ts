@@ -52,6 +52,8 @@ class Purges implements Workload {
   readonly #overlapShare: number;
   /** The share of purges that reach one shard late. */
   readonly #lateShare: number;
+  /** No purge is delayed before this time. Delays without a gap would amount to an outage. */
+  #nextDelayMs = 0;
   #scenes = 0;
 
   constructor(world: World, random: SeededRandom) {
@@ -174,9 +176,10 @@ class Purges implements Workload {
     const world = this.#world;
     const [ofPage, ...inner] = this.#shardsOf(site);
     const late = random.shuffled(inner).find((shard) => shard !== ofPage);
-    if (ofPage === undefined || late === undefined) return 0;
+    if (ofPage === undefined || late === undefined || world.nowMs < this.#nextDelayMs) return 0;
     const ms = random.pick([300, 1_000, 1_000, 3_500, 3_500]);
     const untilMs = world.nowMs + ms;
+    this.#nextDelayMs = untilMs + ms;
     let leader: string | undefined;
     const delay = ({ from, to, args }: ObjectCall) => {
       if (from.startsWith("halo:") || !PURGE_CALL.test(JSON.stringify(args))) return undefined;
