@@ -6,7 +6,7 @@
 //   1. Each shard purges, and raises a barrier against the fills in the scope (durable/shard/mechanisms/purge-barriers.ts).
 //   2. Once all shards of all homes have confirmed, each lifts its barrier, and says whether that has lasted.
 //
-// If one has not, such a page may be stored. Both steps then run again, for the evictable values only, because a kept value
+// If one has not, such a page may be stored. Both steps then run again, up to three times. They spare kept values, because those
 // may have been written since. With a single shard, the call that completes step 1 also does step 2.
 //
 // Invariant: a purge is whole only if a barrier has covered each of its keys and scopes, from its purge until all were purged.
@@ -16,18 +16,18 @@ import { isPageKey } from "../../common/http/response-keys.ts";
 import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
 import { BARRIER_WAIT_MS } from "../../common/keys/limits.ts";
 import type { PurgeScope, PurgeStep } from "../../durable/wire/commands.ts";
-import type { BarrierLift, BatchMutation } from "../../durable/wire/protocol.ts";
+import type { BatchMutation } from "../../durable/wire/protocol.ts";
 import { targetIn } from "../http/key-target.ts";
 import { PURGE_URGENCY } from "../http/priority.ts";
 import { problemOfRefusal } from "../router/replies.ts";
-import type { BatchAnswer, Operations, ShardPurge } from "../shards/operations.ts";
+import type { BatchAnswer, Operations, PurgeOptions, ShardPurge } from "../shards/operations.ts";
 import type { TopologyHolder } from "../shards/topology-holder.ts";
 import { problemOfOutcome } from "./kv/outcomes.ts";
 import { resultOfItem } from "./schemas/results.ts";
 
 /**
- * How long the barriers of each attempt last. The first end soon, so that a purge that is cut short hardly stops caching.
- * The later ones outlast the deadline of a call, so that a slow shard cannot make every attempt fail.
+ * How long the barriers of each attempt may refuse fills. The first give way soon, so that a purge that is cut short hardly stops caching.
+ * The later ones outlast the deadline of a call.
  */
 const BARRIERS_MS = [BARRIER_WAIT_MS, 6_000, 6_000, 6_000];
 const UNSTEADY = { status: "unavailable", detail: "leaders or slots have changed during each attempt of the purge" };
@@ -78,8 +78,7 @@ export async function purgeHomes(homes: readonly PurgedHome[], purge: Purge): Pr
   let reports: readonly HomeReport[] = [];
   for (const [at, forMs] of BARRIERS_MS.entries()) {
     const id = at === 0 ? purge.id : crypto.randomUUID();
-    // Locks and rate limits are not loaded, so they are purged only once.
-    const scopes = at === 0 ? purge.scopes : purge.scopes.filter(({ kind }) => kind !== "locks");
+    const scopes = at === 0 ? purge.scopes : loadedScopes(purge);
     const attempt = await attemptPurge(
       homes,
       { ...purge, id, scopes },
@@ -91,6 +90,11 @@ export async function purgeHomes(homes: readonly PurgedHome[], purge: Purge): Pr
   return reports.map((report) => ({ ...report, shards: report.shards.map(({ shard }) => ({ shard, ...UNSTEADY })) }));
 }
 
+/** Leaves out locks and rate limits, which no fill loads. */
+function loadedScopes({ scopes }: Purge): readonly PurgeScope[] {
+  return scopes.filter(({ kind }) => kind !== "locks");
+}
+
 /** Runs both steps once. `hasLasted`: no fill can have stored a value that was built from a purged one. */
 async function attemptPurge(
   homes: readonly PurgedHome[],
@@ -98,32 +102,32 @@ async function attemptPurge(
   step: PurgeStep,
 ): Promise<{ readonly reports: readonly HomeReport[]; readonly hasLasted: boolean }> {
   const { id, namespace, keys } = purge;
-  const scopes = purge.scopes.filter(({ kind }) => kind !== "locks").length;
+  const scopes = loadedScopes(purge).length;
   const items = keys.length + scopes;
   // The proxy's pages come from the origin, and never from each other. A single key has no other value in its scope.
   const isFlat = namespace === PROXY_NAMESPACE || items === 0 || (homes.length === 1 && items === 1 && scopes === 0);
   const shard = isFlat ? undefined : soleShardOf(homes, purge);
-  const isAtomic = shard !== undefined && items === 1;
-  const sent = isFlat || isAtomic ? { sparesKept: step.sparesKept } : step;
-  const lift = shard === undefined || isAtomic ? undefined : { id, shards: [shard], itemsMin: items };
+  const lift = shard === undefined ? undefined : { id, shards: [shard], itemsMin: items };
+  // One shard purges a single scope at once, and so needs no barrier.
+  const ifSole = lift && (items === 1 ? { barrier: undefined } : { lift });
   const purged = await Promise.all(
     homes.map(async ({ client }) => {
-      const answers = await send(client, purge, sent, lift);
+      const answers = await send(client, purge, isFlat ? {} : step, ifSole);
       return { client, answers, report: reportOf(keys, answers) };
     }),
   );
   const reports = purged.map(({ report }) => report);
   if (isFlat || !reports.every(isWhole)) return { reports, hasLasted: isFlat };
   // Counts the shards again, because the edge's topology may have been outdated.
-  const isSole = purged.every(({ report }) => report.shards.length === 1);
-  if (isAtomic) return { reports, hasLasted: isSole };
-  if (isSole && purged.every(({ answers }) => liftedIn(answers) === items)) return { reports, hasLasted: true };
+  const isDone = ({ answers, report }: (typeof purged)[number]) =>
+    report.shards.length === 1 && (items === 1 || liftedIn(answers).includes(items));
+  if (ifSole !== undefined && purged.every(isDone)) return { reports, hasLasted: true };
   const lifts = await Promise.all(
     purged.map(async ({ client, answers, report }) => {
       const byShard = await client.liftBarrier({ id, shards: report.shards.map((one) => one.shard) });
       const lifted = { byKey: undefined, byShard };
       const expected = keys.length + scopes * answers.byShard.length;
-      return { report: reportOf([], lifted), hasLasted: liftedIn(lifted) === expected };
+      return { report: reportOf([], lifted), hasLasted: liftedIn(lifted).reduce((sum, one) => sum + one) === expected };
     }),
   );
   return { reports: lifts.map(({ report }) => report), hasLasted: lifts.every(({ hasLasted }) => hasLasted) };
@@ -143,7 +147,7 @@ async function send(
   client: PurgedHome["client"],
   { id, namespace, keys, scopes, isSoft }: Purge,
   step: PurgeStep,
-  lift: BarrierLift | undefined,
+  ifSole: PurgeOptions["ifSole"],
 ): Promise<Answers> {
   const operations = keys.map((key): BatchMutation => {
     // Each key gets an idempotency key. Otherwise a delayed attempt could arrive after its retry was acknowledged, and
@@ -155,17 +159,17 @@ async function send(
     return isSoft && !isPageKey(key) ? { kind: "touch", ...target, softens: true } : { kind: "delete", ...target };
   });
   const [byKey, byShard] = await Promise.all([
-    operations.length === 0 ? undefined : client.batch(operations, { level: "strong", urgency: PURGE_URGENCY, lift }),
-    scopes.length === 0 ? [] : client.purge(scopes, isSoft, { id, ...step, lift }),
+    operations.length === 0
+      ? undefined
+      : client.batch(operations, { level: "strong", urgency: PURGE_URGENCY, lift: ifSole?.lift }),
+    scopes.length === 0 ? [] : client.purge(scopes, isSoft, { id, ...step, ifSole }),
   ]);
   return { byKey, byShard };
 }
 
-function liftedIn({ byKey, byShard }: Answers): number {
-  return byShard.reduce(
-    (sum, { result }) => sum + ((result.status === "ok" && result.lifted) || 0),
-    byKey?.lifted ?? 0,
-  );
+/** Returns what each call has lifted. */
+function liftedIn({ byKey, byShard }: Answers): readonly number[] {
+  return [byKey?.lifted ?? 0, ...byShard.map(({ result }) => (result.status === "ok" && result.lifted) || 0)];
 }
 
 function reportOf(keys: readonly string[], { byKey, byShard }: Answers): HomeReport {

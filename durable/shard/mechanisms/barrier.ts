@@ -7,6 +7,9 @@ import { mayConcern } from "../../store/state/shard-metadata.ts";
 /** The most waits of a key between two of its values. Constant purges would otherwise make its callers queue without end. */
 const WAITS_MAX = 2;
 
+/** How long a barrier lasts at least if it keeps no caller waiting. This covers the deadlines of a purge's two steps. */
+const UNAWAITED_MS = 10_000;
+
 export interface Barrier {
   readonly keys: Set<string>;
   /** By their JSON, so that a scope counts once even if its mutation is applied twice. */
@@ -14,11 +17,13 @@ export interface Barrier {
   /** The shard's revision and clock when the barrier was raised. */
   readonly revision: number;
   readonly sinceMs: number;
-  readonly untilMs: number;
+  /** When it ends, if callers wait for it. */
+  untilMs: number;
   /** The size of its keys and scopes. */
   chars: number;
   /** Whether callers may be waiting for its end. */
   isAwaited?: boolean;
+  isLifted?: boolean;
 }
 
 /** A key's wait for the barriers that would refuse its next value. */
@@ -30,18 +35,27 @@ export interface BarrierWait {
   readonly count: number;
 }
 
-/** Returns those of the barriers that cover a value with this key and these tags. */
-export function covering(barriers: readonly Barrier[], key: string, tags: readonly string[]): readonly Barrier[] {
+export function hasExpired({ sinceMs, untilMs, isAwaited }: Barrier, clockMs: number): boolean {
+  return clockMs >= untilMs && (isAwaited === true || clockMs >= sinceMs + UNAWAITED_MS);
+}
+
+/** Returns those of the barriers that cover a value with this key and these tags. Without `tags`, it may have any. */
+export function covering(barriers: readonly Barrier[], key: string, tags?: readonly string[]): readonly Barrier[] {
   const matches = (scope: PurgeScope) =>
-    (scope.kind !== "tag" || formsOf(scope).some((tag) => tags.includes(tag))) && mayConcern(scope, key);
+    (scope.kind !== "tag" || formsOf(scope).some((tag) => tags?.includes(tag) ?? true)) && mayConcern(scope, key);
   return barriers.filter(({ keys, scopes }) => keys.has(key) || [...scopes.values()].some(matches));
 }
 
 /** Begins a key's wait for `barriers`, which must not be empty. */
-export function nextWait(earlier: BarrierWait | undefined, barriers: readonly Barrier[]): BarrierWait {
+export function nextWait(earlier: BarrierWait | undefined, barriers: readonly Barrier[], clockMs: number): BarrierWait {
+  // After a wait in vain, a shard is probably down, and these purges will not end either. Their barriers give way, so
+  // that one caller loads for all. Only a purge that has asked for a longer barrier keeps it.
+  const wasInVain =
+    earlier !== undefined && clockMs >= earlier.untilMs && earlier.barriers.some((one) => !one.isLifted);
   let untilMs = 0;
   for (const barrier of barriers) {
     barrier.isAwaited = true;
+    if (wasInVain && barrier.untilMs <= barrier.sinceMs + BARRIER_WAIT_MS) barrier.untilMs = barrier.sinceMs;
     untilMs = Math.max(untilMs, Math.min(barrier.untilMs, barrier.sinceMs + BARRIER_WAIT_MS));
   }
   return { barriers, untilMs, count: (earlier?.count ?? 0) + 1 };

@@ -10,16 +10,20 @@
 //
 // Invariant: `lift` counts a key or scope only if every fill lease for it since the purge was granted under the barrier.
 
+import { LruCache } from "../../../common/lru-cache.ts";
+import { hash32 } from "../../../routing/hash.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import type { PurgeBarrier } from "../../store/model/mutation.ts";
 import type { Store } from "../../store/store.ts";
 import type { BarrierLift } from "../../wire/protocol.ts";
-import type { Barrier } from "./barrier.ts";
+import { type Barrier, hasExpired } from "./barrier.ts";
 
 /** Maximum number of characters in the keys and scopes of all barriers. It suffices for two of the largest purges. */
 const BARRED_CHARS_MAX = 2_500_000;
 /** What a key or scope counts beside its characters. */
 const ITEM_CHARS = 32;
+/** The number of lifts whose results are remembered for their retries. */
+const LIFTS_MAX = 1_024;
 
 interface PurgeBarriersDeps {
   readonly core: { readonly status: { readonly term: number } };
@@ -31,6 +35,8 @@ export class PurgeBarriers {
   readonly #byId = new Map<string, Barrier>();
   /** The values of `#byId`. The list is replaced and never changed, so that fill leases can share it. */
   #raised: readonly Barrier[] = [];
+  /** The results of recent lifts, by their id and shards. A lift for other shards is no retry. */
+  readonly #lifts = new LruCache<string, number>(LIFTS_MAX);
   #term = 0;
   /** Called when a barrier for which callers wait is lifted. */
   onLifted: () => void = () => undefined;
@@ -61,7 +67,7 @@ export class PurgeBarriers {
   /** The barriers that are in force. */
   raised(clockMs: number): readonly Barrier[] {
     const { term } = this.#deps.core.status;
-    const hasEnded = ({ untilMs }: Barrier) => term !== this.#term || clockMs >= untilMs;
+    const hasEnded = (barrier: Barrier) => term !== this.#term || hasExpired(barrier, clockMs);
     if (this.#raised.some(hasEnded)) this.#remove(hasEnded);
     this.#term = term;
     return this.#raised;
@@ -74,9 +80,17 @@ export class PurgeBarriers {
   lift({ id, shards, itemsMin = 0 }: BarrierLift, clockMs: number): number {
     this.raised(clockMs);
     const barrier = this.#byId.get(id);
-    if (barrier === undefined || barrier.keys.size + barrier.scopes.size < itemsMin) return 0;
+    const name = `${id} ${hash32(shards.join())}`;
+    if (barrier === undefined || barrier.keys.size + barrier.scopes.size < itemsMin) return this.#lifts.get(name) ?? 0;
     this.#remove((other) => other === barrier);
+    barrier.isLifted = true;
     if (barrier.isAwaited) this.onLifted();
+    const lasted = this.#lastedItems(barrier, shards);
+    this.#lifts.set(name, lasted);
+    return lasted;
+  }
+
+  #lastedItems(barrier: Barrier, shards: readonly number[]): number {
     const { slots } = this.#deps.store.shardMetadata;
     // A key is barred only in this shard. A scope is barred in all of `shards`, so its slots may move among those.
     const hasStayed = (slot: number) => slots.owns(slot) && slots.arrivedAt(slot) < barrier.revision;

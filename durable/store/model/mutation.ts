@@ -63,9 +63,10 @@ export function formsOf({ tag, spelling = tag }: Extract<PurgeScope, { kind: "ta
   return spelling === tag ? [tag] : [tag, spelling];
 }
 
-/** Asks the leader to refuse the fills in a purge's scope, until the edge lifts that or `forMs` have passed. */
+/** Asks the leader to refuse the fills in a purge's scope, until the edge lifts that. */
 export interface PurgeBarrier {
   readonly id: string;
+  /** After this time, the barrier ends rather than refuse a fill. */
   readonly forMs: number;
 }
 

@@ -230,6 +230,107 @@ describe.each([500, 3_500])("with a shard that is %i ms late", (lateMs) => {
     }));
 });
 
+test.each([
+  [4_000, false, 8],
+  [2_500, true, 12],
+])("a purge resolves if each of its calls takes %i ms (visitors: %s)", (ms, isVisited, expected) =>
+  withCluster(FOUR, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    const late = await shardOf(cluster, "shop:menu");
+    const site = shop(cluster);
+    await site.visitAll();
+    const rounds = new Set<string>();
+    deployment.onCall = (call) => {
+      if (!isPurge(call)) return undefined;
+      rounds.add(`${call.to.match(/:s\d/)} ${isLift(call)} ${textOf(call).includes("sparesKept")}`);
+      return inShard(late)(call) && time.pass(ms);
+    };
+    const purge = halo.purge({ tags: ["menu"] });
+    if (isVisited) await time.pass(200).then(site.visitAll);
+    await purge;
+    expect(rounds.size).toBe(expected);
+  }),
+);
+
+test("a lift that is sent twice causes no second purge", () =>
+  withCluster(FOUR, async (cluster) => {
+    await cluster.halo.count();
+    const calls: string[] = [];
+    cluster.deployment.onCall = (call) => {
+      calls.push(textOf(call));
+      return isLift(call) && inShard(0)(call) && cluster.time.pass(1_500);
+    };
+    await cluster.halo.purge({ tags: ["menu"] });
+    expect(calls.filter((call) => call.includes("sparesKept"))).toEqual([]);
+  }));
+
+test.each([ONE, FOUR])("nor does the prompt retry of a purge that has succeeded (%#)", (variables) =>
+  withCluster(variables, async ({ halo }) => {
+    const purge = () => halo.purge({ prefixes: ["a", "b"], keys: KEYS }, { idempotencyKey: "edit-7" });
+    await purge();
+    await halo.set("a", 1, { evictable: true });
+    await purge();
+    expect(await halo.get("a")).toBe(1);
+  }),
+);
+
+test.each([[["a"]], [["a", "b"]]])("nor does an isolate that knows only one of four shards: %j", (tags) =>
+  withCluster({ ...ONE, HALO_SHARDS: "1-8" }, async (cluster) => {
+    const outdated = cluster.deployment.client({}, undefined, 1);
+    await outdated.count();
+    await cluster.operator.change({ kind: "resize", shards: 4 });
+    const calls = delay(cluster, 0);
+    await outdated.purge({ tags });
+    expect(calls.filter((call) => textOf(call).includes("sparesKept"))).toEqual([]);
+    expect(calls.filter(isLift).length).toBeGreaterThanOrEqual(4);
+  }),
+);
+
+test("a value that follows many repeated soft purges gets its whole stale window", () =>
+  withCluster(FOUR, async ({ halo, operator }) => {
+    const purge = () => halo.purge({ tags: ["menu"], soft: true }, { idempotencyKey: "edit-7" });
+    await purge();
+    for (let round = 0; round < 7; round++) {
+      await operator.untilHibernated();
+      await halo.set("page", round, { ...CACHED, staleWhileRevalidateMs: 5_000, evictable: true });
+      await purge();
+      expect(await halo.getEntry("page")).toMatchObject({ value: round, isStale: true });
+    }
+  }));
+
+test("while a shard hangs, the callers of another shard's page still share their loads between purges", () =>
+  withCluster(FOUR, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    const own = await shardOf(cluster, "page");
+    let loads = 0;
+    const visit = () =>
+      deployment.client({}, undefined, 1).getOrSet("page", () => time.pass(50).then(() => ++loads), CACHED);
+    await visit();
+    deployment.onCall = (call) => isPurge(call) && inShard((own + 1) % 4)(call) && new Promise(() => {});
+    const work: Promise<unknown>[] = [];
+    for (let at = 0; at < 200; at++, await time.pass(50)) {
+      if (at % 20 === 0) work.push(halo.purge({ tags: ["menu"] }).catch(String));
+      work.push(visit());
+    }
+    await time.until(Promise.all(work));
+    expect(loads).toBeLessThanOrEqual(11);
+  }));
+
+test("a barrier does not keep a load outside its scope from outlasting a restart", () =>
+  withCluster(FOUR, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    const own = await shardOf(cluster, "page");
+    delay(cluster, 500, inShard((own + 1) % 4));
+    const purge = halo.purge({ prefixes: ["other:"] });
+    await time.pass(200);
+    await halo.getOrSet("page", async () => {
+      await purge;
+      deployment.deploy({}, { keepsIsolates: true });
+      return await halo.count();
+    });
+    expect(await halo.get("page")).toBe(0);
+  }));
+
 test("a purge that is cut short ends no caching, and delays none outside its scope", () =>
   withCluster(FOUR, async (cluster) => {
     const { deployment, halo, time } = cluster;

@@ -8,6 +8,7 @@ import type { TopologyView } from "../../../routing/topology/topology-view.ts";
 import {
   type FinalRefusal,
   type Operations,
+  type PurgeOptions,
   type ScanPage,
   type ScanQuery,
   type ShardPurge,
@@ -115,16 +116,18 @@ function byOwner(slots: readonly number[], view: TopologyView): readonly ShardSl
 export async function purgeShards(
   requests: ShardRequests,
   topology: TopologyHolder,
-  { id, ...request }: Omit<ShardPurgeRequest, "attempt"> & { readonly id: string },
+  { id, ifSole, ...given }: Omit<ShardPurgeRequest, "attempt"> & PurgeOptions & { readonly id: string },
 ): Promise<readonly ShardPurge[]> {
   const purge = async (view: TopologyView): Promise<readonly ShardPurge[]> => {
     const { targets } = movingShardsOf(view.topology);
+    const shards = [...new Set([...ownersIn(view), ...targets])];
+    const request = shards.length === 1 ? { ...given, ...ifSole } : given;
     // Each epoch has two rounds. Within a round, a shard applies the purge once, however often it arrives.
-    const purgeAll = (shards: readonly number[], pass: 0 | 1) => {
+    const purgeAll = (asked: readonly number[], pass: 0 | 1) => {
       const attempt = { id, round: 2 * view.epoch + pass };
-      return Promise.all(shards.map((shard) => requests.purge(shard, view, { ...request, attempt })));
+      return Promise.all(asked.map((shard) => requests.purge(shard, view, { ...request, attempt })));
     };
-    const all = await purgeAll([...new Set([...ownersIn(view), ...targets])], 0);
+    const all = await purgeAll(shards, 0);
     // Purges the targets of moves again once all shards have answered. The first pass would miss the rows of a slot
     // that moves from a shard that is not purged yet to one that already is. By the second pass, a slot that left its
     // source before the purge has arrived. A slot that left later has taken the purge along.
