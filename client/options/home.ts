@@ -29,11 +29,12 @@ export function namedHome(home: string): HomeChoice {
  */
 const VISITOR_CF = /* @__PURE__ */ Symbol.for("halo-cache.visitor");
 
-function cfOf(request: Visitor): unknown {
-  return Reflect.get(request, VISITOR_CF) ?? Reflect.get(request, "cf");
+/** Returns the request's `cf`. Behind the middleware, this does not count as a read of the visitor's location. */
+export function cfOf(request: Visitor): unknown {
+  return Reflect.get(request, VISITOR_CF in request ? VISITOR_CF : "cf");
 }
 
-/** Gives `request` the nearest home of `visitor`, but not its `cf`, on which a shared response must not depend. */
+/** Gives `request` the nearest home of `visitor`, so that `near` does not read its `cf`, on which a shared response would then depend. */
 export function withHomeOf(visitor: Request, request: Request): Request {
   return Object.defineProperty(request, VISITOR_CF, { value: cfOf(visitor) });
 }

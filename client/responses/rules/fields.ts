@@ -7,6 +7,8 @@ export type Fields = ReadonlyMap<string, string>;
 export interface Head {
   readonly status: number;
   readonly fields: Fields;
+  /** The names of its inputs (inputs.ts). Absent: it has none. */
+  readonly inputs?: readonly string[] | undefined;
 }
 
 /** The pattern of a token, such as the name of a field (RFC 9110 section 5.6.2). */
@@ -41,6 +43,10 @@ export function namesIn(list: string | null | undefined): string[] {
 /** Returns the names of the fields that end at this hop. `connection`: the message's Connection field. */
 export function hopByHop(connection: string | null | undefined): readonly string[] {
   return connection ? [...HOP_BY_HOP, ...namesIn(connection).filter((name) => FIELD_NAME.test(name))] : HOP_BY_HOP;
+}
+
+export function isHtml(fields: Fields): boolean {
+  return /^(?:text\/html|application\/xhtml\+xml)\s*(?:[;,]|$)/i.test(fields.get("content-type") ?? "");
 }
 
 export function without(fields: Fields, names: readonly string[]): Map<string, string> {

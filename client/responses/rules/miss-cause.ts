@@ -17,22 +17,15 @@ export function checksumsOf(fields: Fields): Checksums {
   return compared.map(([name, value]) => [name, checksumOf(value)]);
 }
 
-/** Returns the parameter `differs` of Cache-Status (an extension, RFC 9211 section 2), or "" if no header differs. */
-export function differsParameter(first: Checksums, own: Checksums): string {
+/** Returns the names whose checksums differ. */
+export function differingNames(first: Checksums, own: Checksums): readonly string[] {
   const [a, b] = [new Map(first), new Map(own)];
-  const names = [...new Set([...b.keys(), ...a.keys()])].filter((name) => a.get(name) !== b.get(name));
-  return parameterOf(names.slice(0, NAMED_MAX));
+  return [...new Set([...b.keys(), ...a.keys()])].filter((name) => a.get(name) !== b.get(name));
 }
 
-/** Removes a name from `differs` in a Cache-Status field. */
-export function withoutDiffering(cacheStatus: string, name: string): string {
-  return cacheStatus.replace(/; differs="([^"]*)"/g, (_, names: string) =>
-    parameterOf(names.split(" ").filter((one) => one !== name)),
-  );
-}
-
-function parameterOf(names: readonly string[]): string {
-  return names.length === 0 ? "" : `; differs="${names.join(" ")}"`;
+/** Returns the parameter `differs` of Cache-Status (an extension, RFC 9211 section 2), or "" if there are no names. */
+export function differsParameter(names: readonly string[]): string {
+  return names.length === 0 ? "" : `; differs="${names.slice(0, NAMED_MAX).join(" ")}"`;
 }
 
 /** Returns the names in `differs` of the last cache in a Cache-Status field. */

@@ -37,7 +37,7 @@ export function mayDiffer(
   // result of an access rule.
   if (REFUSALS.includes(status) && !fields.has("last-modified") && lacksRoute(sent, caller)) return true;
   if (refusesFixedAddress(caller, sent, status)) return true;
-  if (reason === "vary" && variesByRoute(fields, caller.policy) && lacksRoute(sent, caller)) return true;
+  if (reason === "vary" && variesByRoute({ status, fields }, caller.policy) && lacksRoute(sent, caller)) return true;
   // A response that only lacks a lifetime suits every caller without a cookie, if another variant is cacheable.
   const isShareable = reason === "no-lifetime" && hasVariants && !caller.fields.has("cookie");
   return !isShareable && isStripped(sent, caller);

@@ -9,7 +9,6 @@ import { every as every4 } from "hono-4/combine";
 import { NONCE as NONCE_4, secureHeaders as secureHeaders4 } from "hono-4/secure-headers";
 import { describe, expect, test } from "vitest";
 import { type CacheOptions, cache } from "../../../client/adapters/hono.ts";
-import { VERSION_FIELD } from "../../../client/responses/rules/version.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 import { PAGE, stopDate } from "./site.ts";
 
