@@ -37,10 +37,11 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, secureHeaders }) => {
     await next();
   };
 
-  test("with ignored cookies, a guest gets the user that an earlier middleware has found", async () => {
+  test("with ignored cookies, a guest does not get the user that an earlier middleware has found", async () => {
     const visit = pageWith("user", findUser, newCache());
     await visit({ Cookie: "session=1" });
-    expect(await visit()).toMatchObject({ text: "ada", isHit: true });
+    expect(await visit()).toMatchObject({ text: "none", isHit: false });
+    expect(await visit({ Cookie: "session=1" })).toMatchObject({ text: "ada", isHit: true });
   });
 
   test("a cache that runs only for guests shares no user's page", async () => {

@@ -99,7 +99,7 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, every, NONCE, secureHea
     test("a visitor cannot choose the version, with or without the binding", async () => {
       const { visit } = site();
       await visit("1");
-      const init = { headers: { [VERSION_FIELD]: "1" } };
+      const init = { headers: { Version: "1", "Worker-Version": "1" } };
       expect([(await visit("2", init)).body, (await visit("3", init, {})).body]).toEqual(["build 2", "build 3"]);
       expect(await visit("1")).toMatchObject({ body: "build 1", isHit: true });
     });
@@ -111,7 +111,11 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, every, NONCE, secureHea
         const conditions = [{}, {}, { "If-None-Match": '"a"' }, { Range: "bytes=0-1" }, { Cookie: "a=1" }];
         for (const init of [...conditions.map((headers) => ({ headers })), { method: "HEAD" }, { method: "POST" }])
           expect((await visit("1", init)).headers.get("vary")).toBe(vary ?? null);
-        expect(loads.map(({ headers }) => headers.has(VERSION_FIELD))).toEqual([false, false, false]);
+        expect(loads.map(({ headers }) => [...headers.keys()].some((name) => name.includes("version")))).toEqual([
+          false,
+          false,
+          false,
+        ]);
       },
     );
 
@@ -138,8 +142,46 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, every, NONCE, secureHea
       const statusOf = async (id: string, headers: Record<string, string>) => (await visit(id, { headers })).status;
       for (const id of "1212") expect(await statusOf(id, { "If-Modified-Since": MODIFIED })).toBe(200);
       expect(await statusOf("1", { Range: "bytes=6-", "If-Range": MODIFIED })).toBe(200);
-      expect(await statusOf("1", { Range: "bytes=6-", "If-Range": '"a"' })).toBe(206);
-      expect(await statusOf("1", { "If-None-Match": '"a"' })).toBe(304);
+      const tag = (await visit("1")).headers.get("etag") ?? "";
+      expect(await statusOf("1", { Range: "bytes=6-", "If-Range": tag })).toBe(206);
+      expect(await statusOf("1", { "If-None-Match": tag })).toBe(304);
+      for (const id of "233") expect(await statusOf(id, { "If-None-Match": tag })).toBe(200);
+      expect(await statusOf("2", { Range: "bytes=6-", "If-Range": tag })).toBe(200);
+    });
+
+    test.for([
+      ['"a"', /^"a-halo[\da-f]{8}"$/],
+      ['W/"a"', /^W\/"a-halo[\da-f]{8}"$/],
+      ['"a-build-7"', /^"a-build-7"$/],
+    ] as const)("the ETag %s names the version once", async ([ETag, shown]) => {
+      const { visit } = site({ ETag });
+      for (const headers of [{}, {}, { Cookie: "a=1" }] as Record<string, string>[])
+        expect((await visit("build-7", { headers })).headers.get("etag")).toMatch(shown);
+    });
+
+    test("the handler gets its own ETag back, but not in the condition of another version's copy", async () => {
+      const { visit, loads } = site({ ETag: '"a"' });
+      const tag = (await visit("1")).headers.get("etag") ?? "";
+      const seen = async (id: string, name: string, init: RequestInit = {}) => {
+        await visit(id, { ...init, headers: { Cookie: "a=1", [name]: `"b", ${tag}` } });
+        return loads.at(-1)?.headers.get(name);
+      };
+      expect([await seen("1", "If-None-Match"), await seen("2", "If-None-Match")]).toEqual(['"b", "a"', `"b", ${tag}`]);
+      expect(await seen("2", "If-Match", { method: "PUT", body: "new" })).toBe('"b", "a"');
+      expect(await loads.at(-1)?.text()).toBe("new");
+    });
+
+    test("the handler's 304 has the ETag of the visitor's copy", async () => {
+      const app = new Hono().use(cache({ halo: createTestHalo(), ttlMs: 60_000 }));
+      const headers = { ETag: '"a"' };
+      app.get("/", (c) =>
+        c.req.header("If-None-Match") === '"a"' ? c.body(null, 304, headers) : c.html("a", 200, headers),
+      );
+      const visit = (more: object) =>
+        replyOf(app.request("/", { headers: { Cookie: "a=1", ...more } }, { V: metadataOf("1") }));
+      const tag = (await visit({})).headers.get("etag");
+      const again = await visit({ "If-None-Match": tag });
+      expect([again.status, again.headers.get("etag")]).toEqual([304, tag]);
     });
 
     test("a date confirms other types", async () => {
@@ -253,11 +295,11 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, every, NONCE, secureHea
   });
 
   describe("route parameters", () => {
-    /** Returns the parameters that `tags` sees for /products/tea. */
+    /** Returns the parameters that each call of `tags` sees for /products/tea. */
     async function seenBy(path: string, route: (app: Hono5) => unknown) {
-      let seen: unknown;
+      const seen: unknown[] = [];
       const tags = (c: Context) => {
-        seen = c.req.param();
+        seen.push(c.req.param());
         return [`product:${c.req.param("id")}`];
       };
       const app = new Hono().use(path, cache({ halo: createTestHalo(), ttlMs: 60_000, tags }));
@@ -270,10 +312,26 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, every, NONCE, secureHea
     test.for<[string, string, (app: Hono5) => unknown, object]>([
       ["the handler", "/products/*", (app) => app.get("/products/:id", page), { id: "tea" }],
       ["the middleware too", "/:shop/*", (app) => app.get("/products/:id", page), { shop: "products", id: "tea" }],
-      ["the handler, if both have a name", "/:id/*", (app) => app.get("/products/:id", page), { id: "tea" }],
+      [
+        "both, if both have a name",
+        "/:id/*",
+        (app) => app.get("/products/:id", page),
+        [{ id: "products" }, { id: "tea" }],
+      ],
       ["a handler in a group", "*", (app) => app.route("/products", new Hono().get("/:id", page)), { id: "tea" }],
       ["no route that has not run", "*", (app) => app.get("/products/:id", page).get("/:id/:x", page), { id: "tea" }],
-      ["no route that passes on", "*", (app) => app.get("/:id/:x", pass).get("/products/:id", page), { id: "tea" }],
+      [
+        "a route that passes on",
+        "*",
+        (app) => app.get("/:a/:x", pass).get("/products/:id", page),
+        { a: "products", x: "tea", id: "tea" },
+      ],
+      [
+        "a handler whose layout answers after it",
+        "*",
+        (app) => app.use((c, next) => next().then(() => page(c))).get("/products/:id", () => undefined as never),
+        { id: "tea" },
+      ],
       [
         "a handler behind combined middleware",
         "*",
@@ -281,7 +339,7 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, every, NONCE, secureHea
         { id: "tea" },
       ],
     ])("tags sees those of %s", async ([, path, route, params]) => {
-      expect(await seenBy(path, route)).toEqual(params);
+      expect(await seenBy(path, route)).toEqual([params].flat());
     });
 
     test("a purge reaches the page, and earlier middleware sees the same parameters as without tags", async () => {

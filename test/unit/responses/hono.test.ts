@@ -180,10 +180,10 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, cors, stream }) => {
     app.get("/api/late/page", (c) =>
       stream(c, async (body) => {
         await answered.promise;
-        await body.write(c.req.header("X-Forwarded-For") ?? "shared");
+        await body.write(c.req.header("X-Request-Id") ?? "shared");
       }),
     );
-    const first = await app.request("/api/late/page", { headers: { "X-Forwarded-For": "evil" } });
+    const first = await app.request("/api/late/page", { headers: { "X-Request-Id": "evil" } });
     answered.resolve();
     expect(await first.text()).toBe("shared");
   });
@@ -202,7 +202,7 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, cors, stream }) => {
         app.get("/", (c) => c.text(c.get("place"), 200, { Vary: name, "X-Run": `${++runs}` }));
         for (const place of ["a", "b", "a"])
           expect(await (await app.request("/", { headers: { [name]: place } })).text()).toBe(place);
-        expect(runs).toBe(keyHeaders.length === 0 ? 3 : 2);
+        expect(runs).toBe(keyHeaders.length === 0 && name === "X-Real-IP" ? 3 : 2);
       }
     },
   );

@@ -38,7 +38,8 @@ export class Site {
       return this.origin(request);
     };
     const options: Init = { fetch, waitUntil: (work) => this.#background.push(work), ...init };
-    if (isMiddleware) return cachedFetch(coreOf(this.halo), url, options, async (request) => await fetch(request));
+    if (isMiddleware)
+      return cachedFetch(coreOf(this.halo), url, options, { run: async (request) => await fetch(request) });
     return httpCache(this.halo).fetch(url, options);
   }
 

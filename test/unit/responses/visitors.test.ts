@@ -4,7 +4,7 @@ import { describe, expect, test, vi } from "vitest";
 import type { FetchOptions } from "../../../client/adapters/http.ts";
 import { PASS_SECONDS } from "../../../client/responses/entry.ts";
 import { acceptedCodings } from "../../../client/responses/rules/forwarding.ts";
-import { checksumsOf, differsParameter } from "../../../client/responses/rules/miss-cause.ts";
+import { checksumsOf, differingNames, differsParameter } from "../../../client/responses/rules/miss-cause.ts";
 import { cacheUrl } from "../../../client/responses/rules/query.ts";
 import { MISSES_MIN, MissCounter, REPORT_INTERVAL_MS } from "../../../worker/proxy/miss-report.ts";
 import { FRESH, PAGE, Site, stopDate } from "./site.ts";
@@ -217,7 +217,10 @@ describe("query parameters", () => {
 test("a header's checksum tells long values apart, and has only 16 bits, so that it reveals no credential", () => {
   const checksums = (end: string) => checksumsOf(new Map([["x-key", "secret".repeat(20) + end]]));
   expect(checksums("a")[0]?.[1]).toBeLessThan(2 ** 16);
-  expect(["a", "b"].map((end) => differsParameter(checksums("a"), checksums(end)))).toEqual(["", '; differs="x-key"']);
+  expect(["a", "b"].map((end) => differsParameter(differingNames(checksums("a"), checksums(end))))).toEqual([
+    "",
+    '; differs="x-key"',
+  ]);
 });
 
 test("a header is reported if its misses outnumber the hits, and then not for a while", () => {
