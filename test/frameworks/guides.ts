@@ -12,6 +12,7 @@ import type { Served } from "../package/project.ts";
 import { blocksOf } from "../support/procedure.ts";
 import { blockWith, commandWith, type Reader } from "./reader.ts";
 import { TIMEOUT } from "./visits.ts";
+import { expectViteEditsToShow } from "./vite-edits.ts";
 
 export const GUIDES: Readonly<Record<string, (reader: Reader) => Promise<void>>> = {
   install: followInstall,
@@ -174,6 +175,7 @@ async function followVite(reader: Reader): Promise<void> {
   await newWorkerWithHalo(reader);
   await addVite(reader, "install");
   await runInVite(reader);
+  await expectViteEditsToShow(reader);
 }
 
 async function followViteBeside(reader: Reader): Promise<void> {
