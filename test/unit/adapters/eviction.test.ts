@@ -48,7 +48,6 @@ describe.each<[string, Write]>([
   ["unstorage with cache, setItem", (halo) => unstorage({ halo, cache: true }).setItem("k", "v")],
   ["unstorage with cache, setItems", (halo) => unstorage({ halo, cache: true }).setItems([{ key: "k", value: "v" }])],
   ["unstorage with cache, setItemRaw", (halo) => unstorage({ halo, cache: true }).setItemRaw("k", Uint8Array.of(1))],
-  ["OpenNext", (halo) => next(halo).set("k", 1)],
 ])("%s", (_, write) => {
   test("writes an evictable value", async () => {
     expect(await kindsAfter(write)).toEqual(["evictable"]);
@@ -64,6 +63,8 @@ test.each<[string, Write]>([
   ["cache.put", (halo) => httpCache(halo).put(PAGE, page())],
   ["cache.fetch", async (halo) => (await httpCache(halo).fetch(PAGE, { fetch: page })).text()],
   ["Hono", async (halo) => (await new Hono().use(cache({ halo })).all("*", page).request(PAGE)).text()],
+  ["OpenNext", (halo) => next(halo).set("k", 1)],
+  ["OpenNext's delete", (halo) => next(halo).delete("k")],
 ])("%s writes evictable values even if its client throws", async (_, write) => {
   expect([await kindsAfter(write), await kindsAfter(write, THROWS)]).toEqual([["evictable"], ["evictable"]]);
 });
@@ -71,7 +72,6 @@ test.each<[string, Write]>([
 test.each<[string, Write, string?]>([
   ["unstorage", (halo) => unstorage({ halo }).setItem("k", "v")],
   ["unstorage's setItems", (halo) => unstorage({ halo }).setItems([{ key: "k", value: "v" }])],
-  ["OpenNext's delete", (halo) => next(halo).delete("k")],
   ["OpenNext's tag cache", (halo) => haloTagCache({ halo: () => halo }).writeTags(["t", { tag: "u", stale: 1 }])],
   ["Astro", (halo) => haloSessionDriver({ halo })().setItem("k", "v")],
   ["React Router", (halo) => routerSessions(halo).createData({ user: 1 })],
