@@ -265,9 +265,9 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, stream }) => {
   ])("if Hono defeats the hook of %s, the request fails, and no page is stored", async ([, defeat]) => {
     vi.spyOn(console, "error").mockImplementation(() => {});
     const earlier: MiddlewareHandler = async (c, next) => {
- defeat(c);
- await next();
-};
+      defeat(c);
+      await next();
+    };
     const { visit } = site(() => "page", { tags: () => [] }, earlier);
     const [first, second] = [await visit(), await visit()];
     expect([first.status, second.note.includes("hit")]).toEqual([500, false]);
