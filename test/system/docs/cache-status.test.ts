@@ -7,7 +7,7 @@ const PAGE = read("docs/use/responses/cache-status.md");
 const SOURCES = find("{client/responses,worker/proxy}/**/*.ts");
 
 /** The files that choose a reason, which reaches `detail` through a variable. */
-const WITH_REASONS = /\b(?:controls|engine|entry|exchange|load|record|recording|forwarding|storing|proxy)\.ts$/;
+const WITH_REASONS = /\b(?:controls|engine|entry|exchange|inputs|load|record|recording|forwarding|storing|proxy)\.ts$/;
 /** Each other word in quotes in those files counts as a reason, so a new word must go here or on the page. */
 const OTHER_WORDS = [
   ...[
@@ -30,7 +30,9 @@ const OTHER_WORDS = [
 ];
 const COMMENTS = /\/\*[\s\S]*?\*\/|(?<=^|\s)\/\/.*/gm;
 const LOOKUPS = /(?:\.(?:get|has|set|append|delete|includes|startsWith)\(|[!=]== )"[^"]*"|"[^"\n]*":/g;
-const LISTS = /(?<!BODY_FAILURES = |UNFORESEEN.* = )\[\s*"[^\]]*\]/g;
+const LISTS = /(?<!BODY_FAILURES = |INPUT_VETOES = |UNFORESEEN.* = )\[\s*"[^\]]*\]/g;
+/** A word in quotes, a prefix before a placeholder, or a reason before the parameter `differs`. */
+const WORDS = /["`]([a-z][a-z0-9-]*)(?:"|(?<=-)\$\{|\$\{differsParameter)/g;
 
 const matches = (text: string, pattern: RegExp) => Array.from(text.matchAll(pattern), ([, first = ""]) => first);
 const sorted = (words: readonly string[]) => [...new Set(words)].sort();
@@ -47,7 +49,7 @@ test("the page has a row for each value of fwd", () => {
 
 test("the page has a row for each value of detail", () => {
   const code = codeOf(SOURCES.filter((file) => WITH_REASONS.test(file)));
-  const words = matches(code.replaceAll(LOOKUPS, "").replaceAll(LISTS, ""), /["`]([a-z][a-z0-9-]*)(?:"|(?<=-)\$\{)/g);
+  const words = matches(code.replaceAll(LOOKUPS, "").replaceAll(LISTS, ""), WORDS);
   // The log names a failed refresh by `origin-` and the status.
   const reasons = words.filter((word) => !OTHER_WORDS.includes(word) && word !== "origin-");
   expect(sorted(valuesOf("detail", NAMED))).toEqual(sorted([...reasons, ...valuesOf("detail", codeOf(SOURCES))]));

@@ -1,6 +1,6 @@
-// Checks what the guide to HTTP caching says about bounds, stale windows, languages and tenants.
+// Checks what the guide to HTTP caching says about bounds, stale windows, languages, countries and tenants.
 
-import { Hono } from "hono";
+import { type Context, Hono } from "hono";
 import * as language from "hono/language";
 import { describe, expect, test, vi } from "vitest";
 import * as middleware from "../../../client/adapters/hono.ts";
@@ -52,7 +52,25 @@ describe.for([
   });
 });
 
-describe("a page in two languages", () => {
+/** An application that copies the language into a keyed header. Earlier guides showed this, so it must keep working. */
+function helpByHeader(halo: Halo): Hono {
+  const app = new Hono();
+  app.use(
+    "/help/*",
+    language.languageDetector({ supportedLanguages: ["en", "de"], fallbackLanguage: "en", caches: false }),
+    async (c, next) => {
+      c.req.raw = new Request(c.req.raw);
+      c.req.raw.headers.set("Accept-Language", c.get("language"));
+      await next();
+      c.header("Vary", "Accept-Language, Cookie", { append: true });
+    },
+    middleware.cache({ halo, ttlMs: 60_000, ignoreHeaders: ["Cookie"] }),
+  );
+  return app.get("/help/:id", (c) => c.html(c.get("language") === "de" ? "<h1>Hilfe</h1>" : "<h1>Help</h1>"));
+}
+
+describe.for(["the guide's sample", "a keyed header"])("a page in two languages, with %s", (sample) => {
+  const isOfGuide = sample === "the guide's sample";
   const [ENGLISH, GERMAN] = ["<h1>Help</h1>", "<h1>Hilfe</h1>"];
   const VISITORS: readonly (readonly [headers: Record<string, string>, page: string])[] = [
     [{ "Accept-Language": "en-US,en;q=0.9", Cookie: "language=de" }, GERMAN],
@@ -65,10 +83,10 @@ describe("a page in two languages", () => {
     [{}, ENGLISH],
   ];
 
-  /** Runs the guide's application, and counts the runs of its handler. */
+  /** Runs the application, and counts the runs of its handler. */
   async function helpSite() {
     const halo = createTestHalo();
-    const { routes } = (await run("// src/help.ts", { halo })) as Hono;
+    const { routes } = isOfGuide ? ((await run("// src/help.ts", { halo })) as Hono) : helpByHeader(halo);
     const site = { halo, loads: 0, app: new Hono() };
     for (const { method, path, handler } of routes)
       site.app.on(method, path, (c, next) => {
@@ -87,7 +105,9 @@ describe("a page in two languages", () => {
         expect(await response.text(), JSON.stringify(headers)).toBe(page);
         expect(response.headers.get("Vary")).toMatch(/Accept-Language, Cookie/);
       }
-      expect(site.loads).toBe(2);
+      // A URL's first request keeps its ignored Accept-Language, so other visitors do not share its response.
+      const names = Object.keys(VISITORS[first]?.[0] ?? {});
+      expect(site.loads).toBe(isOfGuide && names.join() === "Accept-Language" ? 3 : 2);
     },
   );
 
@@ -108,6 +128,27 @@ describe("a page in two languages", () => {
     await site.halo.purge({ keys: ["halo:response:http://localhost/help/tea"] });
     await visitAll();
     expect(site.loads).toBe(4);
+  });
+});
+
+describe("a price for each country", () => {
+  const priceOf = (c: Context) => c.text(c.req.header("CF-IPCountry") === "DE" ? "2,50 €" : "$2.70");
+  const SAMPLES: Readonly<Record<string, (app: Hono, halo: Halo) => unknown>> = {
+    "the guide's sample": (app, halo) => run('"/price"', { app, halo }),
+    keyHeaders: (app, halo) =>
+      app.get("/price", middleware.cache({ halo, ttlMs: 60_000, keyHeaders: ["CF-IPCountry"] }), priceOf),
+  };
+
+  test.for(Object.entries(SAMPLES))("is stored once for each, with %s", async ([, register]) => {
+    const app = new Hono();
+    await register(app, createTestHalo());
+    const seen = [];
+    for (const [at, country] of ["DE", "US", "DE", "US"].entries()) {
+      const headers = { "CF-IPCountry": country, "CF-Connecting-IP": `192.0.2.${at}` };
+      const response = await app.request("/price", { headers });
+      seen.push(`${await response.text()} ${/hit|stored/.exec(response.headers.get("Cache-Status") ?? "")}`);
+    }
+    expect(seen).toEqual(["2,50 € stored", "$2.70 stored", "2,50 € hit", "$2.70 hit"]);
   });
 });
 
