@@ -22,7 +22,8 @@ export interface HttpCache {
    *
    * @throws The error of the origin request.
    * @throws {HaloInvalidRequestError} If an option is unknown or invalid, or if a GET or HEAD has the option `cf`,
-   *   `fetcher`, `encodeResponseBody` or `dispatcher`, which the cache key does not cover.
+   *   `fetcher`, `encodeResponseBody` or `dispatcher`, which the cache key does not cover. The same holds for a
+   *   `Request` with an option in its `cf`, such as `image`.
    * @throws {TypeError} If the URL is not an http or https URL without credentials.
    * @example
    * ```ts
@@ -59,6 +60,9 @@ export interface HttpCache {
    * response. A response that names no lifetime gets the client's `ttlMs`, or two hours. With several homes, it
    * replaces only the copy in the client's home. If Halo has no space for it, or it exceeds the namespace's size limit,
    * the old response is removed.
+   *
+   * It skips the response to a request with a cookie or `Authorization`, unless that response has `public`, `s-maxage`
+   * or `must-revalidate`. With `Vary: Cookie`, it stores a copy for each cookie instead.
    *
    * @throws {TypeError} For a method other than GET, status 206, `Vary: *`, invalid tags, or a body that is already
    *   used, incomplete or too large.
