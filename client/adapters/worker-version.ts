@@ -43,14 +43,12 @@ export function hasMark(headers: Headers): boolean {
 }
 
 /**
- * Returns the request's headers with the conditions that its handler gets. Another version's mark stays, so that it matches
+ * Gives the request's headers the conditions that its handler gets. Another version's mark stays, so that it matches
  * nothing. Only If-Match loses it too, because that asks whether the data has changed.
  */
-export function withoutMarks(given: Headers, mark: string): Headers {
-  const headers = new Headers(given);
+export function removeMarks(headers: Headers, mark: string): void {
   for (const name of CONDITIONS) {
     const tags = headers.get(name)?.replace(MARK, (found) => (found === mark || name === "if-match" ? "" : found));
     if (tags !== undefined) headers.set(name, tags);
   }
-  return headers;
 }

@@ -245,6 +245,14 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, stream }) => {
     expect(await site(late(() => "tea")).rounds({})).toEqual({ bodies: ["tea"], isCached: true });
   });
 
+  test("a page sees the country if a condition has the mark of a version", async () => {
+    const { visit } = site((c) => c.html(cfOf(c)?.country ?? "nowhere", 200, { ETag: '"a"' }));
+    const VERSION = { id: "1", tag: "", timestamp: "" };
+    const headers = { Range: "bytes=0-", "If-Range": '"a-halo01234567"' };
+    for (const country of ["DE", "FR"])
+      expect((await visit({ cf: { country }, headers, VERSION } as Visitor)).body).toBe(country);
+  });
+
   test("a page that was stored without its inputs is missed once", async () => {
     const { halo, visit } = site((c) => `${c.get("a")}`);
     const key = `halo:response:${PAGE}`;

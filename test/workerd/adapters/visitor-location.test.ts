@@ -38,6 +38,19 @@ test.for([
   expect(await visit("DE", "Bonn")).toEqual([body, false]);
 });
 
+test.for([false, true])("the removal of a version's mark keeps cf (the body is read: %s)", async (isRead) => {
+  const app = new Hono()
+    .use(async (c, next) => {
+      if (isRead) await c.req.text();
+      await next();
+    })
+    .use(cache({ halo: createTestHalo() }))
+    .put("/", async (c) => c.json([c.req.raw.cf?.country, c.req.header("If-Match"), await c.req.text()]));
+  const init = { method: "PUT", body: "new", cf: { country: "DE" }, headers: { "If-Match": '"a-halo01234567"' } };
+  const reply = await app.fetch(new Request("https://site.test/", init), { V: { id: "1", tag: "", timestamp: "" } });
+  expect(await reply.json()).toEqual(["DE", '"a"', "new"]);
+});
+
 test.for([
   ["a new Request", (request: Request) => new Request(request).cf?.country],
   ["a clone", (request: Request) => request.clone().cf?.country],
