@@ -15,11 +15,12 @@ type Member = readonly [name: unknown, value: unknown];
  */
 export function variableText(root: unknown): string | undefined {
   if (root instanceof Promise) return undefined;
+  // Each member takes two places: one for its name, and one for its value.
   const queue = [root];
   const positions = new Map<unknown, number>();
   let [text, isHandle] = ["", false];
   for (const [at, value] of queue.entries()) {
-    if (isHandle && at >= HANDLE_MEMBERS_MAX) break;
+    if (isHandle && at > 2 * HANDLE_MEMBERS_MAX) break;
     const known = positions.get(value);
     const members = known === undefined ? membersOf(value) : undefined;
     if (members === undefined) text += known === undefined ? leafText(value) : `@${known}`;

@@ -2,6 +2,8 @@
 
 import { expect, test } from "vitest";
 import { httpCache } from "../../../client/adapters/http.ts";
+import { bytes } from "../../../client/index.ts";
+import { decodeRecord, encodeRecord } from "../../../client/responses/record.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 import { PAGE } from "./site.ts";
 
@@ -14,6 +16,28 @@ test.for<[Record<string, string>, boolean]>([
   const request = new Request(PAGE, { headers: { Cookie: "session=7" } });
   await cache.put(request, new Response("page", { headers }));
   expect((await cache.match(request)) !== undefined).toBe(isStored);
+});
+
+test("put skips a body that contains the nonce of its policy", async () => {
+  const cache = httpCache(createTestHalo());
+  const headers = { "Content-Security-Policy": "script-src 'nonce-Zq1'" };
+  await cache.put(PAGE, new Response('<script nonce="Zq1">', { headers }));
+  expect(await cache.match(PAGE)).toBeUndefined();
+  await cache.put(PAGE, new Response("<p>Tea</p>", { headers }));
+  expect(await (await cache.match(PAGE))?.text()).toBe("<p>Tea</p>");
+});
+
+test("match misses what was put without a look at the cookie, and a new put replaces it", async () => {
+  const halo = createTestHalo();
+  const cache = httpCache(halo);
+  await cache.put(PAGE, new Response("Ada's page"));
+  const key = `halo:response:${PAGE}`;
+  const { index, response } = decodeRecord((await halo.get(key, bytes)) as never);
+  const earlier = encodeRecord({ index: index && { ...index, inputs: undefined }, response });
+  await halo.set(key, earlier, bytes, { ttlMs: 600_000 });
+  expect(await cache.match(PAGE)).toBeUndefined();
+  await cache.put(PAGE, new Response("a guest's page"));
+  expect(await (await cache.match(PAGE))?.text()).toBe("a guest's page");
 });
 
 const fetchWith = (cf: object, method = "GET") =>

@@ -63,6 +63,13 @@ test("data beyond the limits has no text, whatever holds it", () => {
     for (const held of [value, { value }, new User(value)]) expect(variableText(held)).toBeUndefined();
 });
 
+test("the nearest 512 members of a handle count", () => {
+  const handle = (last: string) =>
+    Object.assign(new User(() => {}), Array(510).fill(0), { last, beyond: Math.random() });
+  expect(variableText(handle("a"))).toBe(variableText(handle("a")));
+  expect(variableText(handle("a"))).not.toBe(variableText(handle("b")));
+});
+
 test("the handle of a database has the same text in each request", () => {
   const columns = () => Object.fromEntries(Array.from({ length: 30 }, (_, at) => [`c${at}`, integer(`c${at}`)]));
   const schema = Object.fromEntries(
