@@ -11,6 +11,19 @@ const PASSING_MS = 125_000;
 /** A new input can take two further requests to be stored, and the fourth request is then a hit. */
 const REPEATS = 4;
 
+const NodeRequest = Request;
+const cfByRequest = new WeakMap<object, unknown>();
+/** As in workerd, a request takes `cf` from its options, or else from the request that it copies. */
+const WorkerRequest = new Proxy(NodeRequest, {
+  construct(target, [input, init]) {
+    const request = new target(input, init);
+    const cf = init?.cf ?? cfByRequest.get(input);
+    if (cf === undefined) return request;
+    cfByRequest.set(request, cf);
+    return Object.defineProperty(request, "cf", { value: cf, configurable: true });
+  },
+});
+
 export interface Run {
   readonly seed: number;
   readonly scenario: Scenario;
@@ -41,8 +54,10 @@ export async function runScenario(seed: number, scenario: Scenario): Promise<Run
   const run: Run = { seed, scenario, timeline: [], faults: [], replies: [] };
   const time = new VirtualTime();
   const uninstall = time.install(seed);
+  globalThis.Request = WorkerRequest;
   // Reports an error as a fault, so that the failure names its seed.
   await play(time, run).catch((error) => run.faults.push(`${error}`));
+  globalThis.Request = NodeRequest;
   uninstall();
   return run;
 }
@@ -138,10 +153,10 @@ class Browsers {
     const { country, city, headers } = scenario.site.visitors[visitor] as Visitor;
     const address = addressOf(visitor, serial);
     // Each seed has its own host, because an isolate remembers URLs.
-    const request = new Request(`https://site-${seed}.test/`, {
+    return new Request(`https://site-${seed}.test/`, {
       headers: { ...headers, ...conditions, "CF-Connecting-IP": address, "X-Forwarded-For": address },
-    });
-    return Object.defineProperty(request, "cf", { value: { country, city } });
+      cf: { country, city },
+    } as RequestInit);
   }
 }
 
