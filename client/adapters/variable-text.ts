@@ -9,32 +9,44 @@ const HANDLE_MEMBERS_MAX = 512;
 
 type Member = readonly [name: unknown, value: unknown];
 
+/** The data of a value, or one handle in it. Each has its own limit, so a handle takes no room from the data beside it. */
+interface Scope {
+  membersLeft: number;
+  /** The objects that have been visited, with their places in the queue. */
+  readonly positions: Map<unknown, number>;
+}
+
 /**
- * Returns the text, or undefined if the value is too large, or is a promise. Members are visited breadth first, so the text
- * of a large handle has its nearest members.
+ * Returns the text, or undefined if the value is too large, or has a promise outside its handles. Members are visited breadth
+ * first, so the text of a large handle has its nearest members.
  */
 export function variableText(root: unknown): string | undefined {
-  if (root instanceof Promise) return undefined;
-  // Each member takes two places: one for its name, and one for its value.
-  const queue = [root];
-  const positions = new Map<unknown, number>();
-  let [text, isHandle] = ["", false];
-  for (const [at, value] of queue.entries()) {
-    if (isHandle && at > 2 * HANDLE_MEMBERS_MAX) break;
-    const known = positions.get(value);
+  const data: Scope = { membersLeft: MEMBERS_MAX, positions: new Map() };
+  const queue: (readonly [unknown, Scope])[] = [[root, data]];
+  let text = "";
+  for (const [at, [value, outer]] of queue.entries()) {
+    if (outer === data && value instanceof Promise) return undefined;
+    const known = outer.positions.get(value);
     const members = known === undefined ? membersOf(value) : undefined;
-    if (members === undefined) text += known === undefined ? leafText(value) : `@${known}`;
+    if (members === undefined) text += known === undefined ? `${leafText(value)} ` : `@${known} `;
     else {
-      positions.set(value, at);
-      text += `${Array.isArray(value) ? "[" : "{"}${members.length}`;
-      for (const member of members) queue.push(...member);
+      outer.positions.set(value, at);
+      const isNewHandle = outer === data && isHandle(value, members);
+      const scope = isNewHandle ? { membersLeft: HANDLE_MEMBERS_MAX, positions: new Map([[value, at]]) } : outer;
+      const counted = members.slice(0, scope.membersLeft);
+      if (scope === data && counted.length < members.length) return undefined;
+      scope.membersLeft -= counted.length;
+      text += `${Array.isArray(value) ? "[" : "{"}${counted.length} `;
+      for (const [name, member] of counted) queue.push([name, scope], [member, scope]);
     }
-    // Only machinery is an instance of a class that holds a function, or that holds an instance which holds it.
-    isHandle ||= isInstance(value) && members?.some(([, member]) => isMachinery(member, value)) === true;
-    text += " ";
-    if (text.length > CHARS_MAX || (!isHandle && queue.length > 2 * MEMBERS_MAX + 1)) return undefined;
+    if (text.length > CHARS_MAX) return undefined;
   }
   return text;
+}
+
+/** Only machinery is an instance of a class that holds a function, or that holds an instance which holds it. */
+function isHandle(value: unknown, members: readonly Member[]): boolean {
+  return isInstance(value) && members.some(([, member]) => isMachinery(member, value));
 }
 
 function isMachinery(member: unknown, holder: unknown): boolean {
@@ -58,7 +70,8 @@ function membersOf(value: unknown): readonly Member[] | undefined {
   const members = dataMembers(value);
   // An event emitter, such as the client of a database, holds a live connection. Its texts say where that leads, and
   // its other members change with each query.
-  return Object.hasOwn(value, "_events") ? members.filter(([, member]) => typeof member === "string") : members;
+  const isEmitter = isInstance(value) && Object.hasOwn(value, "_events");
+  return isEmitter ? members.filter(([, member]) => typeof member === "string") : members;
 }
 
 function dataMembers(value: object): readonly Member[] {

@@ -63,6 +63,21 @@ test("data beyond the limits has no text, whatever holds it", () => {
     for (const held of [value, { value }, new User(value)]) expect(variableText(held)).toBeUndefined();
 });
 
+test("data beside a handle counts at any depth", () => {
+  const handle = Object.assign(new User(() => {}), Array(2_000).fill(0));
+  for (const holderOf of [
+    (name: string) => ({ handle, a: { b: { c: { d: [{ name }] } } } }),
+    (name: string) => ({ _events: [], user: { name } }),
+  ])
+    expect(variableText(holderOf("Ada")) ?? "none").not.toBe(variableText(holderOf("Bob")) ?? "none");
+});
+
+test("a value with a promise has no text, unless a handle holds that", () => {
+  const promise = Promise.resolve("Ada");
+  for (const value of [promise, { user: [promise] }, new User(promise)]) expect(variableText(value)).toBeUndefined();
+  expect(variableText(Object.assign(new User(promise), { query() {} }))).toBeDefined();
+});
+
 test("the nearest 512 members of a handle count", () => {
   const handle = (last: string) =>
     Object.assign(new User(() => {}), Array(510).fill(0), { last, beyond: Math.random() });
