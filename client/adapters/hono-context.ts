@@ -123,7 +123,10 @@ export function withAllParams<E extends Env, T>(c: Context<E>, read: (c: Context
       return param.call(req as never) as Params;
     };
     try {
-      requireThat(Object.keys(paramsAt(-1)).length === 0, "route parameters");
+      requireThat(
+        isNoRoute(() => paramsAt(-1)),
+        "route parameters",
+      );
       return choicesOf(Array.from({ length: last + 1 }, (_, at) => paramsAt(at))).map((all) => {
         req.param = ((name?: string) => (name ? all[name] : { ...all })) as typeof param;
         return read(c);
@@ -132,6 +135,15 @@ export function withAllParams<E extends Env, T>(c: Context<E>, read: (c: Context
       [current, req.param] = [index, param];
     }
   };
+}
+
+/** Whether Hono finds no route for these parameters. Hono 4.12 and earlier throw then. */
+function isNoRoute(params: () => Params): boolean {
+  try {
+    return Object.keys(params()).length === 0;
+  } catch {
+    return true;
+  }
 }
 
 /** Returns each way to choose one value for every name. */

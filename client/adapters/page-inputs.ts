@@ -16,6 +16,9 @@ const UNCOUNTED = ["requestId", "secureHeadersNonce"];
 const READS_MAX = 64;
 const NAME_CHARS_MAX = 128;
 
+/** Stands for the values of symbols that have the same description. As a promise, it has no text. */
+const AMBIGUOUS = /* @__PURE__ */ Promise.resolve();
+
 export type Variables = Readonly<Record<PropertyKey, unknown>>;
 
 interface Sources {
@@ -58,7 +61,8 @@ export class PageInputs implements Inputs {
   /** Notes that the handler has got this value for a variable. A value that the handler has set itself does not count. */
   noteVariable(key: unknown, value: unknown): void {
     const name = inputOf(key);
-    if (this.#isIgnored(key) || !Object.is(value, this.#earlier().get(name))) return;
+    const earlier = this.#earlier().get(name);
+    if (this.#isIgnored(key, value) || !(earlier === AMBIGUOUS || Object.is(value, earlier))) return;
     const isUnfit = name.length > NAME_CHARS_MAX || this.#read.size >= READS_MAX || this.#textOf(name) === undefined;
     if (isUnfit) this.refuse("variable");
     else this.#read.add(name);
@@ -91,12 +95,18 @@ export class PageInputs implements Inputs {
   #earlier(): ReadonlyMap<string, unknown> {
     if (this.#variables !== undefined) return this.#variables;
     const variables = this.#sources.variables();
-    const keys = Reflect.ownKeys(variables).filter((key) => !this.#isIgnored(key));
-    this.#variables = new Map(keys.map((key) => [inputOf(key), variables[key]]));
-    return this.#variables;
+    const byName = new Map<string, unknown>();
+    for (const key of Reflect.ownKeys(variables)) {
+      const name = inputOf(key);
+      if (!this.#isIgnored(key, variables[key])) byName.set(name, byName.has(name) ? AMBIGUOUS : variables[key]);
+    }
+    this.#variables = byName;
+    return byName;
   }
 
-  #isIgnored(key: unknown): boolean {
+  #isIgnored(key: unknown, value: unknown): boolean {
+    // Hono's `timing` keeps its timers here. They reach only the header that it sets for each request.
+    if (key === "metric" && Object(value).timers instanceof Map) return true;
     return (
       typeof key === "string" && (UNCOUNTED.includes(key) || this.#sources.ignoreVariables?.includes(key) === true)
     );

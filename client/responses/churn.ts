@@ -35,10 +35,10 @@ export class Churn {
     this.#byUrl.delete(url);
   }
 
-  /** Notes that a variant with these inputs is stored. */
-  noteStore(url: string, inputs: Inputs, names: readonly string[]): void {
+  /** Notes that a variant with these inputs is stored. Returns the variables that have had too many values. */
+  noteStore(url: string, inputs: Inputs, names: readonly string[]): readonly string[] {
     const variables = names.filter((name) => name.startsWith(VARIABLE));
-    if (variables.length === 0) return;
+    if (variables.length === 0) return [];
     const misses: Misses = this.#byUrl.get(url) ?? { values: new Map() };
     const { values } = misses;
     for (const name of variables)
@@ -46,5 +46,6 @@ export class Churn {
     const changing = variables.filter((name) => (values.get(name)?.size ?? 0) >= VALUES_MAX);
     if (changing.length > 0) misses.passed ??= { names: changing, untilMs: Date.now() + PASS_MS };
     this.#byUrl.set(url, misses);
+    return changing;
   }
 }

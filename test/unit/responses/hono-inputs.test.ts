@@ -2,6 +2,7 @@
 
 import { type Context, Hono as Hono5, type MiddlewareHandler } from "hono";
 import { stream as stream5 } from "hono/streaming";
+import { startTime, timing } from "hono/timing";
 import { Hono as Hono4 } from "hono-4";
 import { stream as stream4 } from "hono-4/streaming";
 import { describe, expect, test, vi } from "vitest";
@@ -124,6 +125,7 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, stream }) => {
       ["the handler has set itself", (c) => [c.set("a", "own"), c.get("a")]],
       ["Hono's requestId holds", (c) => typeof c.get("requestId")],
       ["ignoreVariables lists", (c) => typeof c.get("a"), { ignoreVariables: ["a"] }],
+      ["Hono's timing holds", (c) => [startTime(c, "db")], {}, timing()],
       ["an earlier logger reads after next()", () => "page", {}, logger],
     ])("a value that %s does not count", async ([, page, options, earlier]) => {
       const { visit } = site(page, options, earlier);
@@ -159,6 +161,31 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, stream }) => {
       expect(await halo.count()).toBeLessThanOrEqual(VALUES_MAX + 1);
       vi.setSystemTime(Date.now() + PASS_MS);
       expect((await next()).note).toContain("stored");
+    });
+
+    test("one that only an earlier page has read stops counting", async () => {
+      let isMissing = true;
+      const { visit } = site((c) => (isMissing ? c.text(c.get("trace"), 404) : "page"));
+      const next = () => visit({ variables: { trace: crypto.randomUUID() } });
+      await next();
+      isMissing = false;
+      for (let at = 0; at < VALUES_MAX; at++) await next();
+      vi.setSystemTime(Date.now() + PASS_MS);
+      await next();
+      expect((await next()).note).toContain("hit");
+    });
+
+    test("a page that reads one of two symbols with the same description is not stored", async () => {
+      const keys = [Symbol("key"), Symbol("key")];
+      const earlier: MiddlewareHandler = (c, next) => {
+        for (const [at, key] of keys.entries()) c.set(key as never, `${c.env.cf.city}${at}` as never);
+        return next();
+      };
+      const { rounds } = site((c) => c.get(keys[0] as never), {}, earlier);
+      expect(await rounds({ cf: { city: "A" } }, { cf: { city: "B" } })).toEqual({
+        bodies: ["A0", "B0"],
+        isCached: false,
+      });
     });
 
     test("many values do not stop the writes of a URL that has hits", async () => {
@@ -263,6 +290,18 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, stream }) => {
     });
     expect(await visit()).toMatchObject({ body: "undefined", note: "Halo; fwd=uri-miss; fwd-status=200; stored" });
     expect((await visit()).note).toContain("hit");
+  });
+
+  test("tags works if Hono throws for the parameters of no route, as 4.12 does", async () => {
+    const earlier: MiddlewareHandler = ({ req }, next) => {
+      const param = req.param.bind(req);
+      req.param = ((name: never) => (req.routeIndex < 0 ? Object(null).a.b : param(name))) as never;
+      return next();
+    };
+    expect(await site(() => "page", { tags: () => ["a"] }, earlier).rounds({})).toEqual({
+      bodies: ["page"],
+      isCached: true,
+    });
   });
 
   test.for<[string, (c: Context) => unknown]>([
