@@ -137,7 +137,7 @@ describe.for([{}, { onUnavailable: "throw" }, { ttlMs: 60_000 }] as const)("with
     await site.render("/post");
     const set = vi.spyOn(Halo.prototype, "set").mockRejectedValue({ status: 507 });
     await site.render("/post").catch(() => undefined);
-    expect([set.mock.calls.length, await site.read("/post")]).toEqual([1, undefined]);
+    expect([set.mock.calls.length, await site.read("/post")]).toEqual([2, undefined]);
   });
 
   test("a later rendering of a replaced page costs one write", async () => {
@@ -146,5 +146,34 @@ describe.for([{}, { onUnavailable: "throw" }, { ttlMs: 60_000 }] as const)("with
     const set = vi.spyOn(Halo.prototype, "set");
     await site.render("/post");
     expect(set).toHaveBeenCalledOnce();
+  });
+});
+
+describe("a prerendered page", () => {
+  const built = { value: "built", lastModified: 1_000 };
+  const entriesOver = (get: () => Promise<typeof built | null>) =>
+    haloIncrementalCache({ halo: () => halo, prerendered: { name: "assets", get } });
+
+  test("stays replaced if a later read of its asset fails", async () => {
+    const get = vi.fn(async (): Promise<typeof built | null> => built);
+    const entries = entriesOver(get);
+    await request(async () => {
+      await entries.get("/post");
+      get.mockResolvedValue(null);
+      await entries.set("/post", "rendered");
+    });
+    get.mockResolvedValue(built);
+    await halo.purge({ prefixes: ["next:"] });
+    expect(await request(() => entries.get("/post"))).toBeNull();
+  });
+
+  test("is not replaced by a slow rendering after Halo has refused a later one", async () => {
+    const entries = entriesOver(async () => built);
+    await request(async () => {
+      await entries.get("/post");
+      await request(() => entries.set("/post", "x".repeat(17 * 2 ** 20)).catch(() => undefined));
+      await entries.set("/post", "outdated");
+    });
+    expect(await request(() => entries.get("/post"))).toBeNull();
   });
 });
