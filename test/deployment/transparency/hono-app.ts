@@ -84,7 +84,7 @@ const ACTION_BY_NAME = new Map<string, Action>(Object.values(ACTIONS).flatMap((t
 const HTML = "text/html; charset=UTF-8";
 export const JSON_TYPE = "application/json";
 
-export const OUTCOMES = {
+const OUTCOMES = {
   html: { status: 200, type: HTML },
   json: { status: 200, type: JSON_TYPE },
   "301": { status: 301, type: "text/plain" },
@@ -108,7 +108,7 @@ export const VALIDATORS = {
   "ETag of the body": (_, text) => ({ ...(text && { etag: `"${createHash("sha1").update(text).digest("hex")}"` }) }),
 } satisfies Record<string, (version: Bindings["CF_VERSION_METADATA"], text?: string) => Record<string, string>>;
 
-export interface Branch {
+interface Branch {
   /** Names of `ACTIONS`. */
   readonly actions: readonly string[];
   readonly outcome: Outcome;
