@@ -12,16 +12,17 @@ type Member = readonly [name: unknown, value: unknown];
 /** The data of a value, or one handle in it. Each has its own limit, so a handle takes no room from the data beside it. */
 interface Scope {
   membersLeft: number;
-  /** The objects that have been visited, with their places in the queue. */
+  /** The objects that have been visited, with their places in the queue. Handles share them, as they may share a database. */
   readonly positions: Map<unknown, number>;
 }
 
 /**
- * Returns the text, or undefined if the value is too large, or has a promise outside its handles. Members are visited breadth
+ * Returns the text, or undefined if the value is too large, or has a promise anywhere but deep in a handle. Members are visited breadth
  * first, so the text of a large handle has its nearest members.
  */
 export function variableText(root: unknown): string | undefined {
   const data: Scope = { membersLeft: MEMBERS_MAX, positions: new Map() };
+  const positions = new Map<unknown, number>();
   const queue: (readonly [unknown, Scope])[] = [[root, data]];
   let text = "";
   for (const [at, [value, outer]] of queue.entries()) {
@@ -32,7 +33,8 @@ export function variableText(root: unknown): string | undefined {
     else {
       outer.positions.set(value, at);
       const isNewHandle = outer === data && isHandle(value, members);
-      const scope = isNewHandle ? { membersLeft: HANDLE_MEMBERS_MAX, positions: new Map([[value, at]]) } : outer;
+      if (isNewHandle && members.some(([, member]) => member instanceof Promise)) return undefined;
+      const scope = isNewHandle ? { membersLeft: HANDLE_MEMBERS_MAX, positions: positions.set(value, at) } : outer;
       const counted = members.slice(0, scope.membersLeft);
       if (scope === data && counted.length < members.length) return undefined;
       scope.membersLeft -= counted.length;

@@ -72,10 +72,12 @@ test("data beside a handle counts at any depth", () => {
     expect(variableText(holderOf("Ada")) ?? "none").not.toBe(variableText(holderOf("Bob")) ?? "none");
 });
 
-test("a value with a promise has no text, unless a handle holds that", () => {
+test("a value with a promise has no text, unless that is deep in a handle", () => {
   const promise = Promise.resolve("Ada");
-  for (const value of [promise, { user: [promise] }, new User(promise)]) expect(variableText(value)).toBeUndefined();
-  expect(variableText(Object.assign(new User(promise), { query() {} }))).toBeDefined();
+  const handleOf = (data: unknown) => Object.assign(new User(data), { query() {} });
+  for (const value of [promise, { user: [promise] }, new User(promise), handleOf(promise)])
+    expect(variableText(value)).toBeUndefined();
+  expect(variableText(handleOf({ started: promise }))).toBeDefined();
 });
 
 test("the nearest 512 members of a handle count", () => {
@@ -96,6 +98,10 @@ test("the handle of a database has the same text in each request", () => {
     connection,
     () => drizzle(connection() as never, { schema }),
     () => ({ db: drizzle({} as never, { schema }) }),
+    () => {
+      const db = drizzle({} as never, { schema });
+      return Array.from({ length: 5 }, () => Object.assign(new User(db), { find() {} }));
+    },
   ])
     expect(variableText(open()) ?? "none").toBe(variableText(open()));
 });
