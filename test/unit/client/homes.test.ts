@@ -277,7 +277,7 @@ describe("cached responses", () => {
     expect(await visit(SYDNEY)).toBe("2");
   });
 
-  test("behind the middleware, the request has the visitor's home, but no cf", async () => {
+  test("behind the middleware, the request has the visitor's home and cf", async () => {
     const seen: unknown[] = [];
     const look = async (request: Request) => seen.push([await halo.near(request).home(), Reflect.get(request, "cf")]);
     const app = new Hono()
@@ -289,8 +289,8 @@ describe("cached responses", () => {
       .get("/page", async (c) => c.json(await look(c.req.raw)));
     await app.fetch(Object.assign(new Request(PAGE), SYDNEY));
     expect(seen).toEqual([
-      ["oc", undefined],
-      ["oc", undefined],
+      ["oc", SYDNEY.cf],
+      ["oc", SYDNEY.cf],
     ]);
   });
 
