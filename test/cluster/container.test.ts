@@ -126,7 +126,7 @@ test("the export of one namespace does not tell the settings of the others", asy
   const exported = async (query: string) =>
     (await retryingFetch(`${cluster.url}/admin/v1/export${query}`, { headers })).text();
   expect(await exported("")).toContain("HALO_NAMESPACES");
-  expect(await exported("?namespace=one")).toMatch(/^\{"halo":"export".*"cursor":null,"revision":\d+\}\n/);
+  expect(await exported("?namespace=one")).toMatch(/^\{"halo":"export".*"cursor":null,"evict":\{\},"revision":\d+\}\n/);
 });
 
 test("the example moves settings and lifetimes to a deployment, and back to a new container", async () => {
