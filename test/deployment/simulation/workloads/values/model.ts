@@ -10,6 +10,8 @@ export type Span = readonly [fromMs: number, untilMs: number];
 
 export interface Entry extends Pick<SetOptions, "tags" | "metadata" | "sourceVersion" | "slidingMs" | "evictable"> {
   readonly value: string;
+  /** Whether the write that set its tags was evictable. Later writes that keep the tags do not change this. */
+  readonly tagsIgnoreCase: boolean;
   /** Undefined: its writer has not learned the version. */
   readonly version: number | undefined;
   /** When it got its lifetime. */
@@ -114,7 +116,8 @@ export function afterWrite(state: State, phase: Phase, write: Write, answer: Ans
   if (version !== undefined && version <= state.versionMax) return [];
   const { tags, metadata, sourceVersion } = write.options;
   const evictable = (write.op === "set" && write.options.evictable) || undefined;
-  const entry = { tags: tags?.map(lowerCase), metadata, sourceVersion, ...times, ...kept, value, version, evictable };
+  const tagged = { tags: evictable ? tags?.map(lowerCase) : tags, tagsIgnoreCase: evictable === true };
+  const entry = { ...tagged, metadata, sourceVersion, ...times, ...kept, value, version, evictable };
   return result({ ...found, version, ...(isNumber && { value }) }, { entry, versionMax: version ?? state.versionMax });
 }
 
@@ -167,8 +170,8 @@ export function namesKey({ all, keys = [], prefixes = [] }: PurgeScope, key: str
 /** The stale window counts from the first soft purge. Without `isExact`, a further one may end it earlier. */
 export function afterPurge(state: State, key: string, scope: PurgeScope, clock: Span, isExact: boolean): State {
   const { entry } = state;
-  if (entry === undefined || !(namesKey(scope, key) || scope.tags?.some((tag) => entry.tags?.includes(lowerCase(tag)))))
-    return state;
+  const hasTag = (tag: string) => entry?.tags?.includes(entry.tagsIgnoreCase ? lowerCase(tag) : tag);
+  if (entry === undefined || !(namesKey(scope, key) || scope.tags?.some(hasTag))) return state;
   if (!scope.soft) return { ...state, entry: undefined };
   const purged = entry.purged === undefined ? clock : earlier(entry.purged, isExact ? clock : [0, clock[1]]);
   return { ...state, entry: { ...entry, purged } };
