@@ -21,6 +21,8 @@ const STORE_MS = 15_000;
 /** How long callers do not wait after a load that stores nothing, and the longest backoff. */
 const PASS_MS = 2_000;
 const BACKOFF_MS = 10_000;
+/** How long a caller waits for one purge at most. */
+const BARRIER_MS = 2_000;
 /** The time in which `near` may ask for the name of its home, and a little more. */
 const HOME_LOOKUP_MS = 300;
 
@@ -317,7 +319,9 @@ export class KeyHistory {
     if (this.#rivals(read, waitEndMs).some((one) => isCancelled(one.visit, hasWaitUntil(one), waitEndMs))) return;
     this.#world.count("getOrSet waits");
     const others = this.#loads.filter((load) => load.read && load.read !== read && load.startMs <= waitEndMs);
-    if (others.every((load) => stoppedMs(load) < waitEndMs - SLACK_MS)) this.#report(read, "waits without a load");
+    const idleMs = SLACK_MS + this.#barredMs(read, waitEndMs);
+    if (waitEndMs - startMs >= idleMs && others.every((load) => stoppedMs(load) < waitEndMs - idleMs))
+      this.#report(read, "waits without a load");
     const first = others.find((load) => load.result !== "error" && load.endMs > startMs && this.#isLeading(load));
     if (first === undefined || first.endMs > waitEndMs - SLACK_MS || this.#mayChange(first.call.startMs, waitEndMs))
       return;
@@ -336,7 +340,14 @@ export class KeyHistory {
     const replyMs = msOf(read, "fallbackAfterMs") + HOME_LOOKUP_MS;
     // A caller may wait for a lease, and then for the load of its isolate.
     const allowedMs = this.#rivals(read, waitEndMs).length === 0 ? replyMs : 2 * (replyMs + longestWaitMs(read));
-    if (waitEndMs - call.startMs > allowedMs) this.#report(read, "falls back late");
+    if (waitEndMs - call.startMs > allowedMs + this.#barredMs(read, waitEndMs)) this.#report(read, "falls back late");
+  }
+
+  /** How long the read may wait for failed purges of its key, which may have left their barriers up. */
+  #barredMs({ call: { startMs } }: Read, waitEndMs: number): number {
+    const mayBar = ({ call }: Change) =>
+      call.isPurge === true && call.outcome !== "ok" && mayApply(call, startMs - BARRIER_MS, waitEndMs);
+    return this.#changes.filter(mayBar).length * BARRIER_MS;
   }
 
   /** The other callers whose lease may be in force during the wait. */
