@@ -22,7 +22,14 @@ test("a POST is sent through its fetcher", async () => {
   expect(await response.json()).toMatchObject({ status: 401 });
 });
 
-test("the cf of a Request is not refused, and reaches the origin only if the response is not stored", async () => {
+test("a GET is refused if the cf of its Request has an option", async () => {
+  const [cache, request] = [httpCache(createTestHalo()), new Request(PICTURE, { cf })];
+  await expect(cache.fetch(request)).rejects.toThrow('"cf.image"');
+  await expect(cache.fetch(PICTURE, request as RequestInit)).rejects.toThrow('"cf.image"');
+});
+
+test("a visitor's cf is not refused, and reaches the origin only if the response is not stored", async () => {
+  const cf = { country: "DE" };
   const cache = httpCache(createTestHalo());
   const fetch = (request: Request) => Response.json(request.cf ?? null);
   const seen = async (headers = {}) => (await cache.fetch(new Request(PICTURE, { cf, headers }), { fetch })).json();
