@@ -23,7 +23,7 @@ export { isReadOnly, keysOf, operationsOf, placeOf, targetsOf } from "../store/c
 export type { EntryExtras } from "../store/model/entry.ts";
 export { REVISION_JUMP } from "../store/model/entry.ts";
 export { formsOf, type PurgeStep } from "../store/model/mutation.ts";
-export { type Failure, isFailure, isRetryable } from "../store/model/outcomes.ts";
+export { type Failure, hasRun, isFailure, isRetryable } from "../store/model/outcomes.ts";
 export { bytesReturned, listedBytes, shownBytes } from "../store/model/sizes.ts";
 export { mutationBytes, mutationProblem } from "../store/mutations.ts";
 export { isCount } from "../store/schema/framing.ts";

@@ -6,6 +6,7 @@
 // value also needs permission to read it.
 
 import { RESPONSE_PREFIX } from "../../common/http/response-keys.ts";
+import { merged } from "../../common/keys/batch-order.ts";
 import { parseKey } from "../../common/keys/keyspace.ts";
 import type { KeyMutation, PurgeScope, TransactionOperation } from "../../durable/wire/commands.ts";
 import { commandOf } from "../../durable/wire/commands.ts";
@@ -135,15 +136,7 @@ async function guardedBatch(
 ): Promise<BatchAnswer> {
   const refusals = operations.map(check);
   const allowed = operations.filter((_, at) => refusals[at] === undefined);
-  if (allowed.length === 0)
-    return { items: refusals.flatMap((one) => one ?? []), from: [], level: undefined, clockMs: 0 };
+  if (allowed.length === 0) return { items: merged(refusals, []), from: [], level: undefined, clockMs: 0 };
   const answer = await client.batch(allowed, options);
-  if (allowed.length === operations.length) return answer;
-  let at = 0;
-  const items = refusals.map((refusal) => {
-    const item = refusal ?? answer.items[at++];
-    if (item === undefined) throw new Error("halo: one item for each operation");
-    return item;
-  });
-  return { ...answer, items };
+  return { ...answer, items: merged(refusals, answer.items) };
 }

@@ -7,13 +7,15 @@
 //   write        A write cannot be repeated, so it first reserves the most that it can return.
 //   part         A reply holds one part at a time.
 
+import { followersIn, merged } from "../../common/keys/batch-order.ts";
 import { HEAD_BYTES_MAX, PART_BYTES_MAX, VALUE_BYTES_MAX } from "../../common/keys/limits.ts";
 import { SHARE_BYTES_MAX } from "../../common/memory-budget.ts";
 import { bytesReturned, isReadOnly, listedBytes, returnsValues, shownBytes } from "../../durable/wire/commands.ts";
-import type { BatchItem, ReadEntry } from "../../durable/wire/protocol.ts";
+import type { ReadEntry } from "../../durable/wire/protocol.ts";
 import {
   type BatchAnswer,
   type BatchOperation,
+  type BatchResultItem,
   type FinalRefusal,
   REPLY_VALUE_BYTES_MAX,
   type ScanPage,
@@ -104,7 +106,11 @@ async function batchWithin(
 ): Promise<BatchAnswer> {
   const returning = operations.filter(returnsValues);
   if (returning.length === 0) return client.batch(operations, requested);
-  const send = async (sent: readonly BatchOperation[], options: ShardCallOptions, replyBytesMax: number) => {
+  const send = async (
+    sent: readonly BatchOperation[],
+    options: ShardCallOptions,
+    replyBytesMax: number,
+  ): Promise<BatchAnswer> => {
     const batch = () => client.batch(sent, { ...options, replyBytesMax });
     const answer = await reserving(memory, replyBytesMax, batch, ({ items }) => sum(items, bytesOfItem));
     return "status" in answer ? { items: sent.map(() => answer), from: [], level: undefined, clockMs: 0 } : answer;
@@ -115,7 +121,7 @@ async function batchWithin(
   // Handles the first answer in a callback. If a variable of this function held it, its values could not be garbage
   // collected while the second answer is awaited.
   const first = await send(operations, requested, bytesMax).then((answer) => {
-    const isCut = bytesMax < most && answer.items.some((item) => "kind" in item && item.kind === "left_out");
+    const isCut = bytesMax < most && answer.items.some((item) => item.kind === "left_out");
     if (!isCut) return { answer, againBytes: 0 };
     memory.settle("reply", memory.held("reply") - sum(answer.items, bytesOfItem));
     const items = answer.items.map((item, at) => (operations[at]?.kind === "get" ? SHED : item));
@@ -148,27 +154,29 @@ function isGet({ kind }: BatchOperation): boolean {
 }
 
 /** Returns the bytes that the reply had no space for. Undefined: nothing is missing that a batch could return. */
-function missedBytesOf(item: BatchItem | FinalRefusal): number | undefined {
-  const size = "kind" in item && (item.kind === "left_out" || item.kind === "not_done") ? item.size : undefined;
+function missedBytesOf(item: BatchResultItem): number | undefined {
+  const size = item.kind === "left_out" || item.kind === "not_done" ? item.size : undefined;
   return size !== undefined && size <= VALUE_BYTES_MAX ? size : undefined;
 }
 
 /** Marks the operations that the reply had no space for, and those that come after such a write of their key. */
 function missedWithFollowers(operations: readonly BatchOperation[], items: BatchAnswer["items"]): readonly boolean[] {
-  const postponedKeys = new Set<string>();
-  return operations.map((operation, at) => {
-    const item = items[at];
-    const isMissed = item !== undefined && missedBytesOf(item) !== undefined;
-    if (isMissed && !isGet(operation)) postponedKeys.add(operation.key);
-    return isMissed || postponedKeys.has(operation.key);
-  });
+  const isMissed = items.map((item) => missedBytesOf(item) !== undefined);
+  const entries = [...operations.entries()];
+  for (const [at] of followersIn(
+    entries,
+    ([, operation]) => operation,
+    ([at]) => isMissed[at] === true,
+  ))
+    isMissed[at] = true;
+  return isMissed;
 }
 
 /** Replaces the results of the repeated operations in `first` by those of `again`. */
 function withRepeated(first: BatchAnswer, again: BatchAnswer, isRepeated: readonly boolean[]): BatchAnswer {
-  let next = 0;
+  const kept = first.items.map((item, at) => (isRepeated[at] ? undefined : item));
   return {
-    items: first.items.map((item, at) => (isRepeated[at] ? (again.items[next++] ?? item) : item)),
+    items: merged(kept, again.items),
     from: [...first.from, ...again.from],
     level: weakest([first.level, again.level].filter((level) => level !== undefined)),
     clockMs: Math.max(first.clockMs, again.clockMs),
@@ -187,15 +195,14 @@ function bytesOfPage(page: ScanPage | FinalRefusal): number {
   return page.status === "ok" ? sum(page.items, listedBytes) : 0;
 }
 
-function bytesOfItem(item: BatchItem | FinalRefusal): number {
-  if ("status" in item) return 0;
+function bytesOfItem(item: BatchResultItem): number {
   if (item.kind === "outcome") return bytesReturned(item.outcome);
   return item.kind === "entry" && item.entry !== undefined ? shownBytes(item.entry) : 0;
 }
 
 /** Returns the size of the item's value, even if the replica has left that value out. */
-function sizeOfItem(item: BatchItem | FinalRefusal): number {
-  return "kind" in item && item.kind === "left_out" ? item.size : bytesOfItem(item);
+function sizeOfItem(item: BatchResultItem): number {
+  return item.kind === "left_out" ? item.size : bytesOfItem(item);
 }
 
 function sum<Item>(items: readonly Item[], bytesOf: (item: Item) => number): number {

@@ -125,7 +125,6 @@ async function noted<Result>(
 }
 
 function effectOf(item: BatchResultItem): keyof Effects | undefined {
-  if (!("kind" in item)) return undefined;
   if (item.kind === "outcome") return isFailure(item.outcome) ? "compared" : "applied";
   if (item.kind === "left_out") return "applied";
   return item.kind === "unknown" ? "unknown" : undefined;

@@ -36,7 +36,7 @@ export function notedClient(client: ShardClient, deps: NotedClientDeps, note: Re
       operations.forEach(noteSlot);
       const answer = client.batch(operations, options);
       const noteFailure = ({ items }: BatchAnswer) => {
-        const failed = operations[items.findIndex((item) => "status" in item)];
+        const failed = operations[items.findIndex((item) => item.kind === undefined)];
         if (failed !== undefined) note.failedShard = ownerOf(failed).shard;
       };
       // The caller handles a rejection.

@@ -113,8 +113,8 @@ export const lockRoutes = [
       const target = readSystemTarget(c.req.raw, "lock");
       const { items } = await deps.client.batch([{ kind: "get", ...target }], { level: "strong" });
       const [item] = items;
-      if (item === undefined || ("kind" in item && item.kind !== "entry")) throw new Error("halo: a get has an entry");
-      if ("status" in item) return refusalReply(item);
+      if (item !== undefined && item.kind === undefined) return refusalReply(item);
+      if (item?.kind !== "entry") throw new Error("halo: a get has an entry");
       if (item.entry === undefined) return problemReply(problem("not-found", "the lock is free"));
       return jsonReply({ token: item.entry.version, expiresAt: item.entry.expiresMs }, {});
     },

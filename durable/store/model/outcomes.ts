@@ -156,6 +156,11 @@ export function isRetryable(outcome: Outcome): boolean {
   return CATEGORIES.get((outcome.kind === "transaction_failed" ? outcome.outcome : outcome).kind) === "retryable";
 }
 
+/** Whether a write with this outcome has had its turn, even if it has failed. A conflict shows only that another write has. */
+export function hasRun(outcome: Outcome | undefined): boolean {
+  return outcome !== undefined && outcome.kind !== "idempotency_conflict" && !isRetryable(outcome);
+}
+
 /**
  * Estimated size of a stored outcome in bytes, in memory and encoded. It decides when idempotency records are dropped,
  * so all replicas must compute the same number.

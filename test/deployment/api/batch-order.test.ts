@@ -1,6 +1,6 @@
 // The writes of one key take effect in the order of their batch, also if a shard refuses some, and the client repeats them.
 
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { Halo, op, text } from "../../../client/index.ts";
 import { ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../../support/platform/fixture.ts";
@@ -158,15 +158,104 @@ test.for(["arrives", "is lost"])(
     }),
 );
 
-test("new increments count, although one that was delivered before follows them", () =>
-  withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off" }, async ({ deployment, halo }) => {
-    const headers = { Authorization: `Bearer ${TOKEN}`, "Content-Type": "application/json" };
-    for (const events of [["e1"], ["e2", "e3", "e1"]]) {
-      const operations = events.map((idempotencyKey) => ({ op: "increment", key: "n", by: "1", idempotencyKey }));
-      await deployment.fetch(`${ORIGIN}/v1/batch`, { method: "POST", headers, body: JSON.stringify({ operations }) });
-    }
-    expect(await halo.get("n", text)).toBe("3");
+/** Lets the shard refuse the first increment of each key, as if it had lacked space for a moment. */
+function refuseFirstIncrement({ deployment }: Cluster): void {
+  const admit = "      returnedBytes += bytes;";
+  const refuse = `if (mutation.kind === "increment" && !(this.refused ??= new Set()).has(mutation.key)) {
+    this.refused.add(mutation.key);
+    items[at] = { kind: "full", reason: "no space" };
+    return;
+  }`;
+  const release = releaseWith([admit, refuse + admit]);
+  deployment.releaseOf = () => release;
+}
+
+test("a new increment does not bring back the key that a redelivered delete has removed", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off" }, async (cluster) => {
+    const removal = { op: "delete", key: "n", idempotencyKey: "removal" };
+    await post(cluster, [removal]);
+    const results = await post(cluster, [increment("new"), removal]);
+    expect(results).toMatchObject([{ status: 409, problem: "write-overtaken" }, { status: 204 }]);
+    expect(await cluster.halo.namespace("small").get("n")).toBeUndefined();
   }));
+
+test("race: an increment that found no space does not bring back the key that its batch deletes", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off" }, async (cluster) => {
+    refuseFirstIncrement(cluster);
+    const batch = losingFirstReply(cluster).batch([op.increment("k"), op.delete("k")]);
+    await expect(batch).rejects.toMatchObject({ results: [OVERTAKEN, { ok: true }] });
+    expect(await cluster.halo.namespace("small").get("k")).toBeUndefined();
+  }));
+
+test("race: the client repeats a refused increment after a later one, unless it has a bound", () =>
+  withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off" }, async (cluster) => {
+    refuseFirstIncrement(cluster);
+    expect(await losingFirstReply(cluster).batch([op.increment("k", 1), op.increment("k", 2)])).toEqual([3, 2]);
+    const bounded = losingFirstReply(cluster).batch([op.increment("b", 1, { max: 2 }), op.increment("b", 2)]);
+    await expect(bounded).rejects.toMatchObject({ results: [OVERTAKEN, { value: 2 }] });
+  }));
+
+const increment = (idempotencyKey: string, fields: object = {}) => ({
+  op: "increment",
+  key: "n",
+  idempotencyKey,
+  ...fields,
+});
+/** The bounds that the client sends with every increment. */
+const SAFE = { min: `${Number.MIN_SAFE_INTEGER}`, max: `${Number.MAX_SAFE_INTEGER}` };
+
+/** Repeats the batch while its first write invites that. Returns each status of that write. */
+async function deliver(cluster: Cluster, operations: readonly object[]): Promise<number[]> {
+  const status = (await post(cluster, operations))[0].status;
+  if (status !== 429 && status !== 503) return [status];
+  await cluster.time.pass(2_000);
+  return [status, ...(await deliver(cluster, operations))];
+}
+
+const EVENTS = 12;
+
+/** Delivers each new event before `last`, which follows `first`. Returns the statuses that the new events have got. */
+async function deliverEvents(cluster: Cluster, fields: object, first: object, last = first): Promise<Set<number>> {
+  await deliver(cluster, [first]);
+  const statuses: number[] = [];
+  for (let event = 0; event < EVENTS; event++)
+    statuses.push(...(await deliver(cluster, [increment(`event-${event}`, fields), last])));
+  await cluster.time.pass(5_000);
+  return new Set(statuses);
+}
+
+describe.for([
+  { shard: "quiet", perSecond: "0", statuses: [200] },
+  { shard: "busy", perSecond: "5", statuses: [200, 503] },
+])("on a $shard shard", ({ perSecond, statuses }) => {
+  const settings = { HALO_SHARDS: "1", HALO_STANDBY: "off", HALO_REPLICA_REQUESTS_PER_SECOND: perSecond };
+  const countOf = ({ halo }: Cluster) => halo.namespace("small").get("n");
+
+  test.for([{}, SAFE, { float: true }, { initial: "0", ttlMs: 3_600_000 }])(
+    "new increments with %j count, although a redelivered one follows them",
+    (fields) =>
+      withCluster(settings, async (cluster) => {
+        expect(await deliverEvents(cluster, fields, increment("first", fields))).toEqual(new Set(statuses));
+        expect(await countOf(cluster)).toBe(EVENTS + 1);
+      }),
+  );
+
+  test.for([{ max: "100" }, { ifExists: true }, { ttlMs: 3_600_000 }])(
+    "new increments with %j are overtaken by a redelivered one without that",
+    (fields) =>
+      withCluster(settings, async (cluster) => {
+        expect(await deliverEvents(cluster, fields, increment("first"))).toEqual(new Set([409]));
+        expect(await countOf(cluster)).toBe(1);
+      }),
+  );
+
+  test("a write that is refused for its reused idempotency key overtakes nothing", () =>
+    withCluster(settings, async (cluster) => {
+      const conflict = { op: "delete", key: "n", idempotencyKey: "first" };
+      expect(await deliverEvents(cluster, {}, increment("first"), conflict)).toEqual(new Set(statuses));
+      expect(await countOf(cluster)).toBe(EVENTS + 1);
+    }));
+});
 
 test("the header Idempotency-Key makes the repetition of a batch safe", () =>
   withCluster({ HALO_SHARDS: "1", HALO_STANDBY: "off" }, async ({ deployment, halo }) => {

@@ -61,7 +61,7 @@ export const keyRoutes = [
         Promise.all(shard.replicas.map((replica) => askReplica(deps, shard, replica, target, epoch))),
       ]);
       const [item] = answer.items;
-      if (item !== undefined && "status" in item) return refusalReply(item);
+      if (item !== undefined && item.kind === undefined) return refusalReply(item);
       const entry = item?.kind === "entry" ? item.entry : undefined;
       const view: KeyView = {
         key: name.key,
