@@ -5,11 +5,12 @@
 // It leaves restarts and recoveries to the runbook, which first has the operator read the error.
 
 import { FORMAT_ADVICE } from "../../common/format.ts";
+import { ACCOUNT_CURE } from "../../common/plan-limits.ts";
 import type { ReplicaView, ShardView } from "../../worker/admin/admin-schemas.ts";
 import { isOverloaded, platformLimitAt } from "../../worker/admin/faults.ts";
 import { isOnlyLimited, replicasOf } from "../../worker/admin/limit-advice.ts";
 import { SILENT_SUCCESSOR } from "../../worker/admin/silent-successor.ts";
-import { ENLARGE_VOLUME, FREE_DATABASE } from "../../worker/admin/storage-problems.ts";
+import { ENLARGE_VOLUME, FREE_DATABASE, isAccountFull } from "../../worker/admin/storage-problems.ts";
 import { refusesFormat } from "../shared/formats.ts";
 import { shardNames } from "../view.ts";
 import { adviceFor } from "./limits.ts";
@@ -93,6 +94,7 @@ function storageAdvice(shards: readonly ShardView[]): string | undefined {
   const damaged = shards.find(({ replicas }) => replicas.filter(isDamaged).length > replicas.length / 2);
   if (damaged !== undefined)
     return `if this persists, run \`npx halo-cache repair ${damaged.shard}\`: see docs/operate/runbooks/damage.md#repair-a-shard`;
+  if (isAccountFull(shards)) return ACCOUNT_CURE;
   const isFull = ({ replicas }: ShardView) =>
     replicas.filter(({ fault }) => fault === "full").length > replicas.length / 2;
   if (!shards.some(isFull)) return undefined;

@@ -1,7 +1,7 @@
 // Asks the replicas for their topologies, for a Directory that has none. The rules are in routing/topology/restoration.ts.
 
 import { ExpectedError } from "../../common/expected-error.ts";
-import { isQuotaError } from "../../common/plan-limits.ts";
+import { isAccountFullError, isQuotaError } from "../../common/plan-limits.ts";
 import { platformLimitOf } from "../../common/platform-limits.ts";
 import { inTime } from "../../common/time/in-time.ts";
 import type { ReplicaTimers } from "../../common/time/port.ts";
@@ -105,7 +105,8 @@ export class TopologySurvey {
       this.#calls.set(
         replica.name,
         call.catch((error) => {
-          if (platformLimitOf(error) !== undefined || isQuotaError(String(error))) this.#limit = error;
+          const isOfPlan = isQuotaError(String(error)) || isAccountFullError(String(error));
+          if (isOfPlan || platformLimitOf(error) !== undefined) this.#limit = error;
         }),
       );
     }

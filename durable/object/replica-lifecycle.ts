@@ -10,7 +10,7 @@ import { isReadReplica } from "../../routing/topology/read-replicas.ts";
 import { memberId, parseReplicaName } from "../../routing/topology/replica-name.ts";
 import type { ReplicaView } from "../../routing/topology/topology-view.ts";
 import { DamagedStorageError } from "../persistence/port/damage.ts";
-import { limitOf } from "../persistence/port/storage-limit.ts";
+import { isAccountFull, limitOf } from "../persistence/port/storage-limit.ts";
 import { tablesWithFormat } from "../persistence/stored-format.ts";
 import type { StandbyBacklog } from "../shard/host/ports.ts";
 import type { ShardReplica } from "../shard/shard-replica.ts";
@@ -49,7 +49,7 @@ export class ReplicaLifecycle {
     } catch (error) {
       // An object that has never stored anything cannot start while its storage refuses writes.
       const limit = limitOf(error);
-      if (limit === undefined) {
+      if (limit === undefined || isAccountFull(error)) {
         const known = refusalFor(error, timers.now());
         if (known === undefined) throw error;
         return refusingReplica(known);

@@ -7,7 +7,7 @@ import { ExpectedError } from "../../common/expected-error.ts";
 import { isQuotaError } from "../../common/plan-limits.ts";
 import { isExpected } from "../../common/telemetry/error-details.ts";
 import type { Topology } from "../../routing/topology/topology.ts";
-import { limitOf } from "../persistence/port/storage-limit.ts";
+import { isAccountFull, limitOf } from "../persistence/port/storage-limit.ts";
 import type { Ownership } from "../shard/host/ownership.ts";
 
 /** A new object has found no published topology. The call has had no effect. */
@@ -56,12 +56,12 @@ export class TopologyGate {
 }
 
 /**
- * Turns a failed search into a NoTopologyError. A quota error is returned unchanged, because quotas apply to the whole
- * account, and so to this object too.
+ * Turns a failed search into a NoTopologyError. The error of a quota or of a full account is returned unchanged,
+ * because that limit applies to this object too.
  */
 function explained(error: unknown): unknown {
   const { message = "" } = (error ?? {}) as Partial<Error>;
-  if (limitOf(error) === "quota" || isQuotaError(message)) return error;
+  if (limitOf(error) === "quota" || isQuotaError(message) || isAccountFull(error)) return error;
   const cause = isExpected(error) ? `: ${message}` : "";
   return new NoTopologyError(`a new replica cannot start without the topology from the Directory${cause}`);
 }

@@ -4,7 +4,7 @@
 
 import type { MetaTable } from "./meta-table.ts";
 import type { MeteredSql } from "./metered-sql.ts";
-import { tryWrite } from "./port/storage-limit.ts";
+import { isAccountFull, limitOrThrow, tryWrite } from "./port/storage-limit.ts";
 import { blob } from "./schema.ts";
 import type { SqlPort } from "./sql-port.ts";
 
@@ -26,6 +26,8 @@ interface Full {
   /** Size of the database when a write last found no space. */
   readonly bytes: number;
   readonly probedMs?: number | undefined;
+  /** Whether that write has met the limit of the whole account. */
+  readonly isOfAccount?: boolean | undefined;
 }
 
 export class SpaceReserve {
@@ -45,6 +47,11 @@ export class SpaceReserve {
     return this.#full !== undefined;
   }
 
+  /** Whether the reserve is released because the whole account is full. */
+  get isAccountFull(): boolean {
+    return this.#full?.isOfAccount === true;
+  }
+
   /** Whether the released space is nearly used up. */
   get isSpent(): boolean {
     return this.#full !== undefined && this.#sql.bytes > this.#full.bytes - LOG_BYTES_MIN;
@@ -53,15 +60,19 @@ export class SpaceReserve {
   /** Lets the reserve grow with the data. */
   grow(): void {
     if (this.#full !== undefined || this.#sql.bytes * RESERVE_SHARE < ROW_BYTES) return;
-    if (tryWrite(() => this.#fill(0)) === "full") this.release();
+    try {
+      this.#fill(0);
+    } catch (error) {
+      if (limitOrThrow(error) === "full") this.release(error);
+    }
   }
 
-  /** Called when a write has found no space. Returns whether that may have freed some. */
-  release(): boolean {
+  /** Called when a write has found no space, with its error. Returns whether that may have freed some. */
+  release(error: unknown): boolean {
     if (this.#full !== undefined) return false;
     const { bytes } = this.#sql;
     tryWrite(() => this.#sql.run("DROP TABLE IF EXISTS reserve"));
-    this.#note({ bytes });
+    this.#note({ bytes, isOfAccount: isAccountFull(error) });
     return true;
   }
 
@@ -71,12 +82,13 @@ export class SpaceReserve {
    */
   restore(nowMs: number, owedBytes: number): void {
     if (this.#full === undefined) return;
-    const { bytes, probedMs } = this.#full;
+    const full = this.#full;
+    const { bytes, probedMs } = full;
     const rows = rowsFor(this.#sql.bytes);
     const margin = 2 + Math.floor(rows / 4 + owedBytes / ROW_BYTES);
     const shouldFit = this.#sql.bytes + (rows + margin) * ROW_BYTES <= bytes;
     if (!shouldFit && nowMs < (probedMs ?? nowMs) + PROBE_INTERVAL_MS) {
-      if (probedMs === undefined) this.#note({ bytes, probedMs: nowMs });
+      if (probedMs === undefined) this.#note({ ...full, probedMs: nowMs });
       return;
     }
     const limit = tryWrite(() =>
@@ -87,7 +99,12 @@ export class SpaceReserve {
     );
     if (limit === undefined) this.#full = undefined;
     // If the reserve should have fitted, the limit has fallen, so this lowers the recorded size.
-    else this.#note({ bytes: Math.min(bytes, this.#sql.bytes + (rows + margin - 1) * ROW_BYTES), probedMs: nowMs });
+    else
+      this.#note({
+        ...full,
+        bytes: Math.min(bytes, this.#sql.bytes + (rows + margin - 1) * ROW_BYTES),
+        probedMs: nowMs,
+      });
   }
 
   /** Writes the missing rows. `margin`: number of further rows that must fit too, and are deleted again. */

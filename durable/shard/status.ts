@@ -92,6 +92,7 @@ export function statusOf(
     quiesced: core.status.quiescent,
     limit: driver.limit,
     isFull: storage.reserve?.isReleased === true || ports.isDiskFull?.() === true,
+    isAccountFull: storage.reserve?.isAccountFull || undefined,
     lostIndex: core.status.lost?.index,
     lostTerm: core.status.lost?.term,
     damagedSlots: storage.damagedSlots,

@@ -1,6 +1,7 @@
 // Pure. What a replica answers when a limit of the platform has stopped its storage.
 
-import { quotaResetsInMs } from "../../common/plan-limits.ts";
+import { ACCOUNT_REASON, quotaResetsInMs } from "../../common/plan-limits.ts";
+import type { ReplicaStorage } from "../persistence/port/replica-storage.ts";
 import type { StorageLimit } from "../persistence/port/storage-limit.ts";
 import type { Refusal } from "./protocol.ts";
 
@@ -11,13 +12,16 @@ export const LIMIT_REASONS: Readonly<Record<StorageLimit, string>> = {
 
 const VOLUME_REASON = "the container's volume is nearly full: enlarge it, or delete values";
 
-/** A host that defines `isDiskFull` keeps all shards on one volume, so another shard would add no space. */
+/** Says whether all shards share the space that is used up. Another shard would then add none. */
 interface Host {
+  /** Defined if the host keeps all shards on one volume. */
   readonly isDiskFull?: (() => boolean) | undefined;
+  readonly storage?: Pick<ReplicaStorage, "reserve"> | undefined;
 }
 
 /** Returns what a caller is told about a limit that the storage of this host has reached. */
 export function limitReason(limit: StorageLimit, host: Host): string {
+  if (limit === "full" && host.storage?.reserve?.isAccountFull === true) return ACCOUNT_REASON;
   return limit === "full" && host.isDiskFull !== undefined ? VOLUME_REASON : LIMIT_REASONS[limit];
 }
 

@@ -21,6 +21,8 @@ export type PeerMessage = (Message | ShippingMessage) & {
   readonly check?: StateCheck | undefined;
   /** To the leader: the sender's database is full (`DatabaseSpace.evictToBytes`). Absent: it has space. */
   readonly evictToBytes?: number | undefined;
+  /** With `evictToBytes`: whether the sender has met the limit of the whole account. */
+  readonly isAccountFull?: boolean | undefined;
   /** To the leader: reads of keys that the leader has not seen itself (key-uses.ts). Absent if there are none. */
   readonly uses?: readonly KeyReads[] | undefined;
   /** From a read replica: the reads that edges have reported to it. Absent: there are none. */

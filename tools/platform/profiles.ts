@@ -35,6 +35,8 @@ export const PLATFORM_ERRORS = {
   spendingLimit: "Exceeded the account's spending cap for Durable Objects",
   accountLoad: "Your account is generating too much load on Durable Objects. Please back off and try again later.",
   databaseFull: "database or disk is full: SQLITE_FULL",
+  accountFull:
+    "Exceeded allowed bytes stored in Durable Objects free tier. Only writes shrinking your database size are allowed.",
   rowsWritten: "Exceeded allowed rows written in Durable Objects free tier.",
   rowsRead: "Exceeded allowed rows read in Durable Objects free tier.",
   objectRequests: "Exceeded allowed volume of requests in Durable Objects free tier.",

@@ -55,7 +55,7 @@ const AVAILABILITY = {
 const CAPACITY = {
   "storage-full": {
     meaning:
-      "The write does not fit, and Halo may not evict anything to make room. Kept data fills the shard or the namespace's quota, or the object's database or the container's volume is full. The writes of end users are refused from 80% on. `detail` says which. Reads and deletes still work.",
+      "The write does not fit, and Halo may not evict anything to make room. Kept data fills the shard or the namespace's quota, or the object's database, the free plan's account or the container's volume is full. The writes of end users are refused from 80% on. `detail` says which. Reads and deletes still work.",
     change: "No, for a single write. A purge or an import keeps the part that it has finished.",
     action:
       "Follow the advice in `detail`, or delete data. Write the values that you can load again with `evictable: true`. See [Writes fail with 507](../operate/runbooks/requests.md#writes-fail-with-507).",

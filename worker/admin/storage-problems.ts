@@ -1,7 +1,8 @@
-// Pure. Says when a cluster is about to refuse writes for lack of space, for `status`, `doctor` and the console. Only
-// kept data counts, because evictable values make room for it. All figures are those that the replicas report.
+// Pure. Says when a cluster is about to refuse writes for lack of space, for `status`, `doctor` and the console. In a
+// shard, only kept data counts, because evictable values make room for it. All figures are those that the replicas report.
 
 import { END_USER_SHARE, KEPT_WARN_SHARE } from "../../common/keys/budget.ts";
+import { ACCOUNT_CURE, PLAN_LIMITS } from "../../common/plan-limits.ts";
 import type { ClusterView, ShardView } from "./admin-schemas.ts";
 import { replicasOf } from "./limit-advice.ts";
 
@@ -23,7 +24,8 @@ type Capacity = NonNullable<ShardView["capacity"]> & { readonly shard: number };
 
 export function storageProblemsOf(view: ClusterView): StorageProblem[] {
   const { shards } = view;
-  return [diskProblemOf(shards), budgetProblemOf(view), quotaProblemOf(shards)].filter((one) => one !== undefined);
+  const problems = [diskProblemOf(shards), accountProblemOf(view), budgetProblemOf(view), quotaProblemOf(shards)];
+  return problems.filter((one) => one !== undefined);
 }
 
 /** Returns the capacity of the shard with the largest kept share, or undefined if no shard has reported its own. */
@@ -51,10 +53,28 @@ function diskProblemOf(shards: readonly ShardView[]): StorageProblem | undefined
   if (replicas.some(({ volumeLow }) => volumeLow === true))
     return { text: "the container's volume is nearly full, so writes may fail with 507", advice: ENLARGE_VOLUME };
   // A replica with the fault `full` is already reported as faulty, with advice of its own.
-  if (replicas.some(({ databaseFull, fault }) => databaseFull === true && fault !== "full"))
+  if (replicas.some(({ accountFull, databaseFull, fault }) => databaseFull && !accountFull && fault !== "full"))
     return { text: "a replica's database is full, so writes may fail with 507", advice: FREE_DATABASE };
   const found = fullest(shards, ({ keptVolumeShare = 0 }) => keptVolumeShare);
   return keptProblem(found?.keptVolumeShare ?? 0, "the container's volume", ENLARGE_VOLUME);
+}
+
+function accountProblemOf({ accountStorage, shards }: ClusterView): StorageProblem | undefined {
+  if (isAccountFull(shards))
+    return {
+      text: "writes are being refused, because the account has used up the free plan's storage",
+      advice: ACCOUNT_CURE,
+    };
+  if (accountStorage === undefined) return undefined;
+  const { usedBytes, limitBytes } = accountStorage;
+  if (usedBytes < limitBytes * KEPT_WARN_SHARE) return undefined;
+  const part = limitBytes === PLAN_LIMITS.free.accountStorageBytes ? "" : "this home's part of ";
+  const text = `Halo's databases fill ${percentText(usedBytes / limitBytes)} of ${part}the free plan's storage`;
+  return { text: `${text}; writes fail in all Workers of the account once it is full`, advice: ACCOUNT_CURE };
+}
+
+export function isAccountFull(shards: readonly ShardView[]): boolean {
+  return replicasOf(shards).some(({ accountFull }) => accountFull === true);
 }
 
 function budgetProblemOf({ moves, shards }: ClusterView): StorageProblem | undefined {

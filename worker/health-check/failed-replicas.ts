@@ -133,6 +133,8 @@ async function isReplaceable(ports: ReplacementPorts, checked: Examination, lost
   const others = new Map([...answers].filter(([name]) => name !== lost.name && !isStorageFault(faults.get(name))));
   if (commitProblem !== undefined || !(await hasMajority(ports, shard, others))) return false;
   const fault = faults.get(lost.name);
+  // A successor would share the account's storage, and need more of it.
+  if (fault === "full" && checked.isAccountFull === true) return false;
   // If the same data fills another replica too, it would also fill the successor.
   if (fault === "full") return ![...others.values()].some(({ isFull }) => isFull === true);
   if (fault !== undefined) return true;

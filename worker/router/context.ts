@@ -99,6 +99,7 @@ export interface EdgeDeps extends KvDeps, AdminDeps {
   readonly streams: OpenStreams;
   /** The name of this cluster. */
   readonly cluster: string;
+  readonly homes: Pick<Homes<EdgeServices>, "list">;
   now(): number;
 }
 

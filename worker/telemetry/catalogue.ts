@@ -60,6 +60,7 @@ export const METRICS = {
   halo_replica_kept_quota_ratio: gauge(REPLICA, "Largest share of a namespace's quota that cannot be evicted"),
   halo_replica_kept_volume_ratio: gauge(REPLICA, "Share of a container's volume that cannot be evicted; 0 if ample"),
   halo_replica_database_bytes: gauge(REPLICA, "Billed database size"),
+  halo_replica_account_storage_ratio: gauge([], "Share of the free plan's storage that replicas and standbys fill"),
   halo_replica_log_bytes: gauge(REPLICA, "Log size"),
   halo_replica_dirty_keys: gauge(REPLICA, "Keys awaiting a checkpoint"),
   halo_replica_intents: gauge(REPLICA, "Prepared transactions"),

@@ -1,7 +1,12 @@
 // Pure. Recognizes the errors with which the platform refuses a write because a limit is reached. Reads still work then,
 // so these errors are states of a replica. Every other error of the storage ends the instance.
 
-/** `full`: the database or its disk has no space. `quota`: the account has written as many rows today as its plan allows. */
+import { isAccountFullError } from "../../../common/plan-limits.ts";
+
+/**
+ * `full`: the database, its disk or the account has no space. `quota`: the account has written as many rows today as its
+ * plan allows.
+ */
 export type StorageLimit = "full" | "quota";
 
 /**
@@ -10,8 +15,13 @@ export type StorageLimit = "full" | "quota";
  */
 export function limitOf(error: unknown): StorageLimit | undefined {
   const { message = "" } = (error ?? {}) as Partial<Error>;
-  if (/SQLITE_FULL|database or disk is full/.test(message)) return "full";
+  if (/SQLITE_FULL|database or disk is full/.test(message) || isAccountFull(error)) return "full";
   return /Exceeded allowed rows written/.test(message) ? "quota" : undefined;
+}
+
+/** Whether the limit `full` is that of the whole account. Only the cure differs from that of a single database. */
+export function isAccountFull(error: unknown): boolean {
+  return isAccountFullError(String(Object(error).message));
 }
 
 /** Runs `write`. Returns the limit that stopped it, or undefined if it succeeded. Other errors are thrown. */

@@ -10,6 +10,7 @@
 // only evictable values meanwhile. Otherwise a flood of fills would make kept writes fail.
 
 import { databaseBytesMaxOf } from "../../../common/keys/budget.ts";
+import { ACCOUNT_REASON } from "../../../common/plan-limits.ts";
 import { DamagedStorageError } from "../../persistence/port/damage.ts";
 import { tryWrite } from "../../persistence/port/storage-limit.ts";
 import { LIMIT_REASONS, limitReason } from "../../wire/limit-refusal.ts";
@@ -31,6 +32,13 @@ interface DatabaseSpaceDeps {
   readonly ports: Pick<ShardReplicaPorts, "isDiskFull" | "storage" | "timers" | "volumeShare">;
 }
 
+/** What a follower with a full database has told its leader. */
+interface Report {
+  readonly evictToBytes: number;
+  readonly isAccountFull: boolean;
+  readonly untilMs: number;
+}
+
 export class DatabaseSpace {
   readonly #ports: DatabaseSpaceDeps["ports"];
   readonly #bytesMax: number;
@@ -38,7 +46,7 @@ export class DatabaseSpace {
   /** Index of the checkpoint with which the database was last found below its limit. */
   #notFullAtIndex: number | undefined;
   #evictToBytes = Number.POSITIVE_INFINITY;
-  readonly #reports = new Map<string, { readonly evictToBytes: number; readonly untilMs: number }>();
+  readonly #reports = new Map<string, Report>();
 
   constructor({ options, ports }: DatabaseSpaceDeps, kept: KeptData) {
     this.#ports = ports;
@@ -78,6 +86,7 @@ export class DatabaseSpace {
 
   /** What a refused caller is told while `isFull()` is true. A larger volume does not raise the limit of a database. */
   get reason(): string {
+    if (this.#reported().some(({ isAccountFull }) => isAccountFull)) return ACCOUNT_REASON;
     return this.#isAtLimit() ? LIMIT_REASONS.full : limitReason("full", this.#ports);
   }
 
@@ -86,7 +95,7 @@ export class DatabaseSpace {
    * eviction.
    */
   get evictToBytes(): number {
-    return Math.min(this.#evictToBytes, ...this.#reported());
+    return Math.min(this.#evictToBytes, ...this.#reported().map(({ evictToBytes }) => evictToBytes));
   }
 
   /** Called when checkpoints and merges have freed what they can, and the database is still full with `bytes` of values. */
@@ -114,20 +123,20 @@ export class DatabaseSpace {
   }
 
   outgoing(message: PeerMessage): PeerMessage {
-    const isReported = message.kind === "append_reply" && this.isFullHere();
-    return isReported ? { ...message, evictToBytes: this.#evictToBytes } : message;
+    if (message.kind !== "append_reply" || !this.isFullHere()) return message;
+    return { ...message, evictToBytes: this.#evictToBytes, isAccountFull: this.#ports.storage.reserve?.isAccountFull };
   }
 
-  incoming({ kind, from, evictToBytes }: PeerMessage): void {
+  incoming({ kind, from, evictToBytes, isAccountFull = false }: PeerMessage): void {
     if (kind !== "append_reply") return;
     if (evictToBytes === undefined) this.#reports.delete(from);
-    else this.#reports.set(from, { evictToBytes, untilMs: this.#ports.timers.now() + REPORT_MS });
+    else this.#reports.set(from, { evictToBytes, isAccountFull, untilMs: this.#ports.timers.now() + REPORT_MS });
   }
 
-  #reported(): readonly number[] {
+  #reported(): readonly Report[] {
     if (this.#reports.size === 0) return [];
     const nowMs = this.#ports.timers.now();
-    return [...this.#reports.values()].filter(({ untilMs }) => untilMs > nowMs).map((one) => one.evictToBytes);
+    return [...this.#reports.values()].filter(({ untilMs }) => untilMs > nowMs);
   }
 
   /** Checks the size once per checkpoint while it is below the limit. In between, it grows by a few megabytes. */

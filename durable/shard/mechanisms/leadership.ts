@@ -13,7 +13,7 @@ import type { ShardReplicaPorts } from "../host/replica-options.ts";
 const AWAITING_MAX = 8_192;
 
 interface LeadershipDeps {
-  readonly ports: Pick<ShardReplicaPorts, "isDiskFull" | "timers">;
+  readonly ports: Pick<ShardReplicaPorts, "isDiskFull" | "storage" | "timers">;
   readonly isReadReplica: boolean;
   readonly core: RaftNode;
   readonly driver: Driver;
@@ -104,13 +104,14 @@ export class Leadership {
 
   /**
    * Returns the final refusal for a write that no other replica could store either. That is so if the account's quota
-   * is used up, or if this leader is read-only, and thus the only member. Returns undefined if the write may succeed
+   * or storage is used up, or if this leader is read-only, and thus the only member. Returns undefined if the write may succeed
    * elsewhere.
    */
   limitRefusal(): ReturnType<typeof limitRefusal> | undefined {
     const { core, driver, ports } = this.#deps;
     const { limit } = driver;
-    if (limit === undefined || (limit === "full" && core.status.role !== "leader")) return undefined;
+    const isLocal = limit === "full" && ports.storage.reserve?.isAccountFull !== true;
+    if (limit === undefined || (isLocal && core.status.role !== "leader")) return undefined;
     return limitRefusal(limit, ports, ports.timers.now());
   }
 

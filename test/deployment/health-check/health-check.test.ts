@@ -187,6 +187,17 @@ describe("one faulty replica of three", () => {
     }),
   );
 
+  test("is not replaced in a full account, where its successor would need more space", () =>
+    withChecked(THREE, async (cluster) => {
+      refuseWrites(voters(cluster).slice(0, 1), PLATFORM_ERRORS.accountFull);
+      await tryWrites(cluster);
+      for (let round = 0; round < 3; round++) {
+        const { faulty, summary } = await nextHealthCheck(cluster);
+        expect(faulty).toHaveLength(1);
+        expect(summary).not.toHaveProperty("replaced");
+      }
+    }));
+
   test("fails `doctor` at once, which names the fault, and passes it as soon as the fault has ended", () =>
     withChecked(THREE, async (cluster) => {
       refuseWrites(voters(cluster).slice(2), PLATFORM_ERRORS.databaseFull);
@@ -260,7 +271,7 @@ describe("a shard that cannot commit", () => {
     }));
 });
 
-describe.each(sweep(["rowsWritten", "databaseFull"] as const))(
+describe.each(sweep(["rowsWritten", "databaseFull", "accountFull"] as const))(
   "a health check does not throw at the limit %s",
   (limit) => {
     test("in a cluster that was never used", () =>

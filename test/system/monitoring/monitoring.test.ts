@@ -288,6 +288,16 @@ describe("a warning is raised for", () => {
       });
     }));
 
+  test("databases that fill 75% of a free account, although their budgets are nearly empty", () =>
+    withCluster({ ...ONE_SHARD, HALO_REPLICAS: "1", HALO_PLAN: "free" }, async (cluster) => {
+      const release = releaseWith(["accountStorageBytes: 5e9", "accountStorageBytes: 4e6"]);
+      cluster.deployment.releaseOf = () => release;
+      await cluster.halo.set("orders", "x".repeat(200_000));
+      expect(evaluate(await watch(cluster, 17, IDLE)).fired).toEqual([]);
+      for (const key of ["seats", "sessions"]) await cluster.halo.set(key, "x".repeat(900_000));
+      expect(evaluate(await watch(cluster, 17, IDLE)).fired).toEqual(["HaloAccountNearlyFull"]);
+    }));
+
   test("slot moves that stay paused, although their shard hibernates", () =>
     withCluster({ HALO_SHARDS: "1-2" }, async (cluster) => {
       await start(cluster);

@@ -27,6 +27,7 @@ test("the warning comes after growth starts, and before end users are refused", 
 test.each([
   ["a full cache", holding({})],
   ["kept data just below the share", holding({ keptBytes: 749, fullestQuota: { namespace: "a", keptShare: 0.749 } })],
+  ["an account just below the share", clusterView({ accountStorage: { usedBytes: 3.74e9, limitBytes: 5e9 } })],
   ["a shard that has given away its slots", viewWith({ slots: 0, capacity: { ...FULL_CACHE, keptBytes: 980 } })],
 ])("%s is healthy", (_, view) => {
   expect(verdictOf(view).state).toBe("healthy");
@@ -40,6 +41,13 @@ test.each([
   ["the default namespace's quota", "quotaBytesPerShard", holding({ fullestQuota: { namespace: "", keptShare: 1 } })],
   ["85 % of the container's volume", "enlarge the volume", holding({ keptVolumeShare: 0.85 })],
   ["volume is nearly full", "enlarge the volume", withReplica({ volumeLow: true, databaseFull: true })],
+  ["the account has used up", "Workers Paid", withReplica({ databaseFull: true, accountFull: true })],
+  [
+    "fill 75 % of the free plan's",
+    "Workers Paid",
+    clusterView({ accountStorage: { usedBytes: 3.75e9, limitBytes: 5e9 } }),
+  ],
+  ["80 % of this home's part", "Workers Paid", clusterView({ accountStorage: { usedBytes: 2e9, limitBytes: 2.5e9 } })],
   ["database is full", "free storage", withReplica({ databaseFull: true })],
 ])("the verdict and `doctor` both say: %s", (text, advice, view) => {
   const problem = { text: expect.stringContaining(text), advice: expect.stringContaining(advice) };

@@ -155,6 +155,7 @@ describe("the alert rules", () => {
   test("warn from the same kept share as `doctor`", () => {
     const { expr = "" } = rules.find(({ name }) => name === "HaloStorageNearlyFull") ?? {};
     expect(expr.match(/>= [\d.]+/g)).toEqual(Array(3).fill(`>= ${KEPT_WARN_SHARE}`));
+    expect(rules.find(({ name }) => name === "HaloAccountNearlyFull")?.expr).toContain(`>= ${KEPT_WARN_SHARE}`);
   });
 
   test.each(rules)("$name links to a section that names it, or whose row in a table does", ({ name, runbook }) => {

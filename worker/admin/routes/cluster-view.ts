@@ -20,6 +20,7 @@ import { reportedFault } from "../../health-check/diagnosis.ts";
 import { underReplicated } from "../../health-check/health-check.ts";
 import type { EdgeDeps } from "../../router/context.ts";
 import type { ReplicaAddress } from "../../shards/ports.ts";
+import { accountStorageOf } from "../../telemetry/account-storage.ts";
 import { healthReport, type ReplicaReport, replicaReport, STATUS_DEADLINE_MS } from "../../v1/status.ts";
 import type { ClusterView, ReplicaView, ShardView } from "../admin-schemas.ts";
 import { erasureOf } from "../overdue.ts";
@@ -47,6 +48,7 @@ export async function readClusterView(deps: EdgeDeps, examined?: Examined): Prom
   const reports = await Promise.all(addressesIn(topology).map((address) => replicaReport(deps, address, options)));
   const byName = new Map(reports.map((report) => [report.name, report]));
   const statuses = topology.shards.map((shard) => ({ shard, answers: answersOf(shard, byName) }));
+  const byShard = topology.shards.map(({ replicas }) => replicas.flatMap(({ name }) => byName.get(name) ?? []));
   return {
     version: VERSION,
     jurisdiction: deps.settings.HALO_JURISDICTION,
@@ -54,6 +56,7 @@ export async function readClusterView(deps: EdgeDeps, examined?: Examined): Prom
     started: health?.started && { recordedAt: health.started.atMs, formerCluster: health.started.formerCluster },
     decisions: health ? (health.decisions ?? []) : undefined,
     shardRange: deps.settings.HALO_SHARDS,
+    accountStorage: accountStorageOf(deps, byShard),
     defaults: {
       consistency: describeConsistency(deps.settings.HALO_DEFAULT_CONSISTENCY),
       balance: deps.settings.HALO_BALANCE,
@@ -251,6 +254,7 @@ function replicaViewOf(
     damagedSlots: report.damagedSlots && [...report.damagedSlots],
     volumeLow: report.isVolumeLow,
     databaseFull: report.isFull || undefined,
+    accountFull: report.isAccountFull,
     error: null,
     role,
     term,

@@ -15,6 +15,7 @@ import { HOME_HEADER } from "../../http/home.ts";
 import type { EdgeServices } from "../../router/context.ts";
 import { uncachedReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
+import { accountStorageOf } from "../../telemetry/account-storage.ts";
 import { type Family, FamilySet } from "../../telemetry/families.ts";
 import { CONTENT_TYPES, metricsText } from "../../telemetry/metrics-text.ts";
 import { addReplicas } from "../../telemetry/replica-metrics.ts";
@@ -64,6 +65,12 @@ export const metricsRoutes = [
 
 async function replicaFamilies(services: EdgeServices): Promise<readonly Family[]> {
   const set = new FamilySet();
-  addReplicas(set, await shardReports(services));
+  const shards = await shardReports(services);
+  addReplicas(set, shards);
+  const account = accountStorageOf(
+    services,
+    shards.map(({ replicas }) => replicas),
+  );
+  set.add("halo_replica_account_storage_ratio", {}, account && account.usedBytes / account.limitBytes);
   return set.families;
 }
