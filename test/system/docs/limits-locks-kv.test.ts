@@ -7,6 +7,7 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import * as client from "../../../client/index.ts";
 import * as kv from "../../../client/kv/index.ts";
 import { createTestHalo } from "../../../testing/index.ts";
+import { withCluster } from "../../support/platform/fixture.ts";
 import { blocksOfPage, read } from "./code-blocks.ts";
 import { type Names, runBlock } from "./run-block.ts";
 
@@ -176,6 +177,30 @@ describe("locks.md", () => {
     expect(await first).toEqual({ status: 500, runs: 1 });
     expect(await deliver()).toEqual({ status: 204, runs: 2 });
     expect(await deliver()).toEqual({ status: 204, runs: 2 });
+  });
+
+  test("a full namespace refuses a new event before the work, and still finishes one that has begun", () => {
+    const HALO_NAMESPACES = '{"events": {"quotaBytesPerShard": 200000}}';
+    return withCluster({ HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_NAMESPACES }, async ({ halo }) => {
+      const runs: string[] = [];
+      const handleEvent = async ({ id }: { id: string }) => {
+        if (runs.push(id) === 1) throw new Error("The database is down");
+      };
+      const verifiedEvent = async ({ headers }: Request) => ({ id: headers.get("Event") });
+      const { post } = await start("locks", { halo, verifiedEvent, handleEvent });
+      const deliver = async (id: string) => (await post("/webhook", { Event: id })).status;
+      expect(await deliver("begun")).toBe(500);
+      const events = halo.namespace("events");
+      for (let at = 0, bytes = 10_000; bytes >= 1; at++)
+        await events.set(`${at}`, "x".repeat(bytes)).catch(() => (bytes /= 10));
+
+      for (let count = 0; count < 3; count++)
+        expect([await deliver("begun"), await deliver("a new event")]).toEqual([204, 500]);
+      expect(runs).toEqual(["begun", "begun"]);
+      await events.delete("0");
+      expect([await deliver("a new event"), await deliver("a new event")]).toEqual([204, 204]);
+      expect(runs).toEqual(["begun", "begun", "a new event"]);
+    });
   });
 
   test("a second request gets a 409 until the first has ended", async () => {
