@@ -58,6 +58,8 @@ const MIGRATION_LEFT_OUT =
   "the import leaves out the file's records of a migration from KV: if that migration is unfinished, follow docs/operate/restore.md#during-a-migration-from-kv before any `kv` command";
 const EVICTABLE_LEFT_OUT =
   "evictable values are left out, because they may have been purged since the export: --include-evictable restores them too";
+const KEYS_REMEMBERED =
+  "a restore undoes no idempotency key: to replay a later write, give it a new one (docs/operate/restore.md#replay-later-writes)";
 const EARLIER_RELEASE = "the cluster runs an earlier release, which always restores evictable values";
 
 /** What the check of a file has found. The counts cover only the selected home and namespace. */
@@ -99,6 +101,7 @@ export async function importFrom(session: Session, file: string, options: Import
   const { sum, keysByHome, isEarlierRelease } = await sendFile(session, input, plan);
   if (isEarlierRelease) out.note(`${EARLIER_RELEASE}: if the file has any, repeat the purges since the export`);
   if (sum.evictable > 0) out.note(EVICTABLE_LEFT_OUT);
+  if (sum.stored > 0) out.note(KEYS_REMEMBERED);
   for (const [home, keys] of keysByHome) await warnOfMissingKeys(session, home, keys);
   if (out.isJson) return out.json({ file, namespace: namespace ?? first.namespace, segments, ...sum, otherSettings });
   const counts = (["stored", "skipped", "expired"] as const).map((name) => `${formatCount(sum[name])} ${name}`);
