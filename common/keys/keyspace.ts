@@ -3,7 +3,7 @@
 //   greeting                       a key of the default namespace, unchanged
 //   \u0001 sessions \u0001 4711    a key of the namespace `sessions`, which is purged like any prefix
 //   \u0001 \u0001 \u0002…          a key of the default namespace that itself starts with one of the two separators
-//   \u0002 lock \u0001 …           Halo's own keys: locks, rate limits and parts of large values
+//   \u0002 lock \u0001 …           Halo's own keys: locks, rate limits, parts of large values and kept idempotency records
 //
 // Halo's own keys have ordinary entries, so checkpoints, snapshots and moves of slots need no code for them.
 
@@ -84,7 +84,7 @@ export function isSystemKey(stored: string): boolean {
 
 const PINNED_PREFIXES = ["lock", "limit"].map((kind) => `${SYSTEM_PREFIX}${kind}${NAMESPACE_SEPARATOR}`);
 
-/** Whether the key belongs to a lock or a rate limit. A full shard never evicts these, and refuses new ones. */
+/** Whether the key belongs to a lock or a rate limit. A full shard never evicts these. */
 export function isPinnedKey(stored: string): boolean {
   return isSystemKey(stored) && PINNED_PREFIXES.some((prefix) => stored.startsWith(prefix));
 }
@@ -124,6 +124,20 @@ export function limitKey({
  */
 export function partKey(key: string, upload: string, part: number): string {
   return `${SYSTEM_PREFIX}part${NAMESPACE_SEPARATOR}${upload}${NAMESPACE_SEPARATOR}${part}${NAMESPACE_SEPARATOR}${key}`;
+}
+
+const RECORD_PREFIX = `${SYSTEM_PREFIX}record${NAMESPACE_SEPARATOR}`;
+
+/**
+ * The stored key of the kept idempotency record for a write of `key`. It shares the slot of `key`. An id has no control
+ * characters, so two records never have the same key.
+ */
+export function recordKey(key: string, id: string): string {
+  return `${RECORD_PREFIX}${chargedNamespaceOf(key)}${NAMESPACE_SEPARATOR}${id}${NAMESPACE_SEPARATOR}${key}`;
+}
+
+export function isRecordKey(stored: string): boolean {
+  return isSystemKey(stored) && stored.startsWith(RECORD_PREFIX);
 }
 
 export interface PartName {

@@ -18,11 +18,18 @@ export type {
 } from "../store/command.ts";
 export { NUMBER_CHARS_MAX } from "../store/commands/increment.ts";
 export { isOperationSuccess, type OperationMutation, type OperationSuccess } from "../store/commands/registry.ts";
-export { commandOf, isSuccessOf, returnsValues, type SuccessOf } from "../store/commands/table.ts";
+export {
+  actsTwice,
+  commandOf,
+  isSuccessOf,
+  needsKeptRecord,
+  returnsValues,
+  type SuccessOf,
+} from "../store/commands/table.ts";
 export { isReadOnly, keysOf, operationsOf, placeOf, targetsOf } from "../store/commands/transaction.ts";
 export type { EntryExtras } from "../store/model/entry.ts";
 export { REVISION_JUMP } from "../store/model/entry.ts";
-export { formsOf, type PurgeStep } from "../store/model/mutation.ts";
+export { formsOf, type Idempotency, type PurgeStep } from "../store/model/mutation.ts";
 export { type Failure, hasRun, isFailure, isRetryable } from "../store/model/outcomes.ts";
 export { bytesReturned, listedBytes, shownBytes } from "../store/model/sizes.ts";
 export { mutationBytes, mutationProblem } from "../store/mutations.ts";

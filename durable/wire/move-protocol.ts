@@ -47,6 +47,8 @@ export interface NamespaceSize {
   readonly pinnedBytes: number;
   /** The part of `bytes` that was written as evictable. Absent: 0. */
   readonly evictableBytes?: number | undefined;
+  /** The part of `bytes` that is in kept idempotency records. Absent: 0. */
+  readonly recordBytes?: number | undefined;
 }
 
 export type MoveReply =

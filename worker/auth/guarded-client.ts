@@ -9,7 +9,7 @@ import { RESPONSE_PREFIX } from "../../common/http/response-keys.ts";
 import { merged } from "../../common/keys/batch-order.ts";
 import { parseKey } from "../../common/keys/keyspace.ts";
 import type { KeyMutation, PurgeScope, TransactionOperation } from "../../durable/wire/commands.ts";
-import { commandOf } from "../../durable/wire/commands.ts";
+import { commandOf, needsKeptRecord } from "../../durable/wire/commands.ts";
 import type { Principal, Scope } from "../../settings/principal.ts";
 import type { BatchAnswer, BatchOperation, Forbidden, ShardCallOptions, ShardClient } from "../shards/operations.ts";
 
@@ -78,7 +78,7 @@ export function guardedClient(
 }
 
 function mayAddBytes(mutation: KeyMutation): boolean {
-  return commandOf(mutation).growthsOf(mutation).length > 0;
+  return commandOf(mutation).growthsOf(mutation).length > 0 || needsKeptRecord(mutation);
 }
 
 /**

@@ -35,6 +35,8 @@ const UNSTEADY = { status: "unavailable", detail: "leaders or slots have changed
 export interface Purge {
   /** The same in all retries of the request. */
   readonly id: string;
+  /** Whether the id serves only those retries, because the application has not chosen it. */
+  readonly isForRetries?: boolean | undefined;
   readonly namespace: string;
   /** Neither list has duplicates. */
   readonly keys: readonly string[];
@@ -145,14 +147,15 @@ function soleShardOf([home, other]: readonly PurgedHome[], { namespace, keys, sc
 /** Step 1 in one home. */
 async function send(
   client: PurgedHome["client"],
-  { id, namespace, keys, scopes, isSoft }: Purge,
+  { id, isForRetries, namespace, keys, scopes, isSoft }: Purge,
   step: PurgeStep,
   ifSole: PurgeOptions["ifSole"],
 ): Promise<Answers> {
+  const idempotency = { id, fingerprint: "purge", ...(isForRetries === true && { retention: "retries" as const }) };
   const operations = keys.map((key): BatchMutation => {
     // Each key gets an idempotency key. Otherwise a delayed attempt could arrive after its retry was acknowledged, and
     // purge a value that was written since.
-    const target = { ...targetIn(namespace, key), idempotency: { id, fingerprint: "purge" }, ...step };
+    const target = { ...targetIn(namespace, key), idempotency, ...step };
     // Even a soft purge deletes a page's key. That key holds the index of the page's variants, and a stale index would
     // still lead to fresh variants. A soft purge of their prefix would need a range tombstone for each page in every
     // shard.

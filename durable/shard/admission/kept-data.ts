@@ -1,28 +1,31 @@
 // Pure. Tells kept data from evictable data, for a row, a write, a namespace and the whole shard.
 //
 // Invariant: a value stays until it expires or is removed, unless its write or its namespace allows its eviction. Only
-// `isEvictable` lets the garbage collector choose a live row. Locks and rate limits are always kept.
+// `isEvictable` lets the garbage collector choose a live row. Locks, rate limits and kept idempotency records
+// are always kept.
 //
 // Sizes come from the store's counters, so they include dead rows until those are collected.
 
 import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
 import { PINNED_SHARE } from "../../../common/keys/budget.ts";
-import { chargedNamespaceOf, isPinnedKey, parsePartKey } from "../../../common/keys/keyspace.ts";
+import { chargedNamespaceOf, isPinnedKey, isRecordKey, parsePartKey } from "../../../common/keys/keyspace.ts";
 import { evictionOf, type Limit, type Namespaces, valueNamespaceOf } from "../../../settings/namespace-settings.ts";
 import type { Growth } from "../../store/commands/command.ts";
-import type { Entry } from "../../store/model/entry.ts";
+import { aliveAt } from "../../store/commands/target.ts";
+import type { Entry, StoredRow } from "../../store/model/entry.ts";
 import { accountedBytes } from "../../store/model/sizes.ts";
 import type { Store } from "../../store/store.ts";
 import type { NamespaceSize } from "../../wire/move-protocol.ts";
 import { ByteSums } from "./byte-sums.ts";
+import type { Purpose } from "./reserve.ts";
 
 type Row = Pick<Entry, "key" | "extras">;
 type Counts = Omit<NamespaceSize, "namespace">;
 
 /** The bytes of a namespace that eviction cannot free for `limit`. */
 export function keptBytesOf(namespaces: Namespaces, namespace: string, counts: Counts, limit: Limit): number {
-  const { bytes, pinnedBytes, evictableBytes = 0 } = counts;
-  return bytes - evictablePart(namespaces, namespace, limit, bytes - pinnedBytes, evictableBytes);
+  const { bytes, pinnedBytes, evictableBytes = 0, recordBytes = 0 } = counts;
+  return bytes - evictablePart(namespaces, namespace, limit, bytes - pinnedBytes - recordBytes, evictableBytes);
 }
 
 /** How much of the namespace's values may be evicted, if `flagged` of `all` were written as evictable. */
@@ -61,23 +64,48 @@ export class KeptData {
     return this.isKept({ key, extras: { isEvictable } }, limit);
   }
 
-  /** The bytes that the write adds to the shard. This may read a row. */
-  addedBytes({ slot, key, rowKey = key, rowBytes, valueBytes, isAppended }: Growth): number {
+  /** The bytes that the write adds to the shard, once the parts of the value that it replaces are gone. This may read a row. */
+  addedBytes(growth: Growth): number {
+    const { slot, key, rowKey = key, rowBytes, valueBytes, isAppended, isInParts, valueBytesAfter } = growth;
     const present = this.#store.peek(slot, rowKey);
     if (present === undefined) return rowBytes;
-    return isAppended === true ? valueBytes : Math.max(0, rowBytes - accountedBytes(present));
+    if (isAppended === true) return valueBytes;
+    if (valueBytesAfter !== undefined && "value" in present)
+      return Math.max(0, valueBytesAfter(present.value) - present.value.byteLength);
+    const freedBytes = Math.max(0, this.#bytesInParts(present) - (isInParts === true ? valueBytes : 0));
+    return Math.max(0, rowBytes - accountedBytes(present) - freedBytes);
+  }
+
+  /** What the row is for, which decides its claim to the reserve. This may read a row. */
+  purposeOf({ slot, key, rowKey = key, valueBytes, valueBytesAfter }: Growth, limit: Limit): Purpose {
+    if (isRecordKey(key)) return "record";
+    if (isPinnedKey(key)) return "pinned";
+    const isPart = parsePartKey(rowKey) !== undefined;
+    const present = isPart || valueBytesAfter !== undefined ? this.#store.peek(slot, key) : undefined;
+    if (present === undefined) return "data";
+    if (!isPart) return "counter";
+    // Eviction makes room for the successor of an evictable value.
+    return this.isKept(present, limit) && valueBytes <= this.#bytesInParts(present) ? "shortening" : "data";
+  }
+
+  /** 0 for a dead value, whose parts may have been collected already. */
+  #bytesInParts(row: StoredRow): number {
+    const bytes = row.extras?.parts?.bytes;
+    return bytes !== undefined && aliveAt(this.#store, row, this.#store.clockMs) !== undefined ? bytes : 0;
   }
 
   /** The kept bytes that the write adds. They include those of an evictable row that it turns into a kept one. */
   addedKeptBytes(growth: Growth, limit: Limit): number {
     if (!this.isKeptWrite(growth, limit)) return 0;
-    const { slot, key, rowKey = key, rowBytes, valueBytes, isRewritten } = growth;
+    const { slot, key, rowKey = key, rowBytes, valueBytes, isRewritten, valueBytesAfter } = growth;
     const present = this.#store.peek(slot, rowKey);
     const evictableBytes = present === undefined || this.isKept(present, limit) ? 0 : accountedBytes(present);
     if (isRewritten !== true) return evictableBytes > 0 ? rowBytes : this.addedBytes(growth);
     const turnedBytes = Math.max(evictableBytes, this.evictableInFlight.of(key));
-    // Counts at least a byte, because the row may also come from a prepared transaction.
-    return turnedBytes > 0 ? turnedBytes + valueBytes : Math.max(1, this.addedBytes(growth));
+    if (turnedBytes > 0) return turnedBytes + valueBytes;
+    // Counts at least a byte if the row may come from a prepared transaction. Only a counter is small enough to rely on the locks.
+    const isKnown = valueBytesAfter !== undefined && !this.#store.shardMetadata.transactions.locks.has(key);
+    return Math.max(isKnown ? 0 : 1, this.addedBytes(growth));
   }
 
   /** The bytes that a full shard cannot evict. */

@@ -13,7 +13,7 @@ import { intactOrUndefined } from "../../persistence/port/damage.ts";
 import type { RaftNode } from "../../raft/raft-node.ts";
 import { decodeBatch } from "../../store/batch-codec.ts";
 import type { KeyMutation, Mutation } from "../../store/command.ts";
-import { commandOf, isKeyMutation } from "../../store/commands/table.ts";
+import { commandOf, isKeyMutation, needsKeptRecord } from "../../store/commands/table.ts";
 import type { Store } from "../../store/store.ts";
 import type { Refusal } from "../../wire/protocol.ts";
 
@@ -129,8 +129,9 @@ export class NamespaceReserve {
 /** The namespaces in which the mutation may add a row. A name may appear twice. */
 function namespacesOf(mutation: Mutation): readonly string[] {
   const written = "transaction" in mutation ? mutation.transaction : mutation;
-  const growths = isKeyMutation(written) && !needsExistingRow(written) ? commandOf(written).growthsOf(written) : [];
-  return growths.map(({ key }) => chargedNamespaceOf(key));
+  if (!isKeyMutation(written) || needsExistingRow(written)) return [];
+  const rows = [...commandOf(written).growthsOf(written), ...(needsKeptRecord(written) ? [written] : [])];
+  return rows.map(({ key }) => chargedNamespaceOf(key));
 }
 
 /**
@@ -139,6 +140,8 @@ function namespacesOf(mutation: Mutation): readonly string[] {
  */
 export function needsExistingRow(mutation: Mutation): boolean {
   const written = "transaction" in mutation ? mutation.transaction : mutation;
+  // A kept record is written even if the condition fails.
+  if (needsKeptRecord(written)) return false;
   if (written.kind !== "transaction") return needsKey(written as Conditions);
   const { compare, onFailure } = written;
   return compare.some(needsKey) && onFailure.every(({ kind }) => kind === "get");

@@ -1,5 +1,5 @@
 // How full a shard's budget and its namespaces' quotas are, and how much must be evicted or forgotten to keep them. Rows
-// of all kinds and idempotency records count. Platform-free.
+// of all kinds count, and so do the idempotency records that give way. Kept records are rows. Platform-free.
 
 import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
 import {
@@ -9,13 +9,14 @@ import {
   OUTCOMES_TRIM_SHARE,
   SPARE_FILL_SHARE,
 } from "../../../common/keys/budget.ts";
-import { chargedNamespaceOf } from "../../../common/keys/keyspace.ts";
+import { chargedNamespaceOf, isPinnedKey, isRecordKey } from "../../../common/keys/keyspace.ts";
 import { isResizing } from "../../../routing/topology/resize.ts";
 import type { ForgetOutcomesMutation } from "../../store/command.ts";
 import type { Store } from "../../store/store.ts";
 import type { Ports, StorageOptions } from "../host/replica-options.ts";
 import { ByteSums } from "./byte-sums.ts";
 import type { KeptData } from "./kept-data.ts";
+import type { Held } from "./reserve.ts";
 import { evictionMarks, quotaOf, quotaShareOf } from "./storage-limits.ts";
 
 /** A namespace above its quota, and the bytes to evict from it. */
@@ -46,6 +47,9 @@ export class Occupancy {
   readonly #refusedBytes = new Map<string, number>();
   /** The kept bytes that writes in flight will add, at most. */
   readonly reserved = new ByteSums();
+  /** The parts of `reserved` that are for kept idempotency records, and for locks and rate limits. */
+  readonly reservedRecords = new ByteSums();
+  readonly reservedPinned = new ByteSums();
 
   constructor(deps: OccupancyDeps, storage: StorageOptions, kept: KeptData) {
     const { outcomeBytesMax, storageBytesMax } = storage;
@@ -79,6 +83,25 @@ export class Occupancy {
   rowQuota(namespace: string): number {
     const quota = this.quota(namespace);
     return quota - Math.min(this.#deps.store.outcomeQueues.bytesIn(namespace), quota * OUTCOMES_SHARE);
+  }
+
+  /** The sums in which a kept row counts while its write is in flight. */
+  reservationsOf(key: string): readonly ByteSums[] {
+    if (isRecordKey(key)) return [this.reserved, this.reservedRecords];
+    return isPinnedKey(key) ? [this.reserved, this.reservedPinned] : [this.reserved];
+  }
+
+  /** What the namespace's quota cannot evict, or without a namespace the budget. */
+  held(namespace?: string): Held {
+    const { usage } = this.#deps.store;
+    const { pinnedBytes, recordBytes = 0 } = namespace === undefined ? usage : usage.of(namespace);
+    const keptBytes = namespace === undefined ? this.#kept.bytes : this.#kept.bytesIn(namespace);
+    const inFlight = (sums: ByteSums): number => (namespace === undefined ? sums.total : sums.of(namespace));
+    return {
+      keptBytes: keptBytes + inFlight(this.reserved),
+      recordBytes: recordBytes + inFlight(this.reservedRecords),
+      pinnedBytes: pinnedBytes + inFlight(this.reservedPinned),
+    };
   }
 
   /** The share of its quota that the namespace uses. */

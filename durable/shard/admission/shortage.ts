@@ -2,16 +2,22 @@
 // end users. It changes nothing, and admission.ts decides what the caller is told. Platform-free.
 //
 // Writes in flight count towards quotas and towards the share of end users. So the shard can exceed its budget by what
-// the queues hold, which is limited.
+// the queues hold, which is limited. Some of the application's writes may also exceed a limit: see reserve.ts.
 
 import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
-import { END_USER_PINNED_SHARE, END_USER_SHARE, PINNED_SHARE } from "../../../common/keys/budget.ts";
-import { chargedNamespaceOf, isPinnedKey } from "../../../common/keys/keyspace.ts";
+import {
+  END_USER_PINNED_SHARE,
+  END_USER_SHARE,
+  END_USER_SHORTENING_SHARE,
+  PINNED_SHARE,
+} from "../../../common/keys/budget.ts";
+import { chargedNamespaceOf, isPinnedKey, isRecordKey } from "../../../common/keys/keyspace.ts";
 import type { Growth } from "../../store/commands/command.ts";
 import type { Store } from "../../store/store.ts";
 import type { Ports } from "../host/replica-options.ts";
 import type { KeptData } from "./kept-data.ts";
 import type { Occupancy } from "./occupancy.ts";
+import { type Added, lackBeyondReserve } from "./reserve.ts";
 
 /** The write would exceed a limit until values are evicted. */
 export interface EvictableShortage {
@@ -33,6 +39,8 @@ export interface KeptShortage {
   readonly namespace?: string | undefined;
   /** Whether only the share of end users is used up. */
   readonly isEndUsers?: boolean | undefined;
+  /** Whether the write's kept idempotency record finds no space. */
+  readonly isForRecord?: boolean | undefined;
   /** How many bytes of values would have to go. Infinite if that is unknown, or would not help. */
   readonly missingBytes: number;
 }
@@ -56,17 +64,17 @@ export class Shortages {
   }
 
   /** Returns each limit that the rows would exceed. Only writes that add bytes can do that. */
-  of(growths: readonly Growth[]): Shortage[] {
+  of(growths: readonly Growth[], isEndUser = false): Shortage[] {
     const { kept } = this.#deps;
     const found: (Shortage | undefined)[] = [];
     let addedInAll = 0;
     for (const [namespace, own] of byNamespace(growths)) {
       const added = own.map((growth) => kept.addedBytes(growth));
       const pinnedBytes = sumOf(added.filter((_, at) => isPinnedKey(own[at]?.key ?? "")));
-      found.push(this.#pinned(namespace, pinnedBytes), this.#quota(namespace, own, sumOf(added)));
+      found.push(this.#pinned(namespace, pinnedBytes), this.#quota(namespace, own, sumOf(added), isEndUser));
       addedInAll += sumOf(added);
     }
-    return [...found, this.#budget(growths, addedInAll)].filter((shortage) => shortage !== undefined);
+    return [...found, this.#budget(growths, addedInAll, isEndUser)].filter((shortage) => shortage !== undefined);
   }
 
   /**
@@ -78,20 +86,21 @@ export class Shortages {
     const { usage } = store;
     const { reserved } = occupancy;
     const named = growths.filter(({ key }) => !isAnonymousNamespace(chargedNamespaceOf(key)));
+    const ofShare = { kind: "kept", isEndUsers: true, isForRecord: hasRecord(named) } as const;
     for (const [namespace, own] of byNamespace(named)) {
       const held = () => kept.bytesIn(namespace) + reserved.of(namespace);
       const { bytes, pinnedBytes } = usage.of(namespace);
       const missingBytes = this.#aboveShare(own, occupancy.quota(namespace), { bytes, pinnedBytes, held });
-      if (missingBytes > 0) return { kind: "kept", limit: "quota", namespace, isEndUsers: true, missingBytes };
+      if (missingBytes > 0) return { ...ofShare, limit: "quota", namespace, missingBytes };
     }
     const counts = { bytes: usage.bytes, pinnedBytes: usage.pinnedBytes, held: () => kept.bytes + reserved.total };
     const missingBytes = this.#aboveShare(named, budgetBytes, counts);
-    if (missingBytes > 0) return { kind: "kept", limit: "budget", isEndUsers: true, missingBytes };
+    if (missingBytes > 0) return { ...ofShare, limit: "budget", missingBytes };
     const volumeShare = ports.volumeShare?.() ?? 0;
     if (volumeShare < END_USER_SHARE) return undefined;
     // Keys are spread evenly, so the volume has the same mix of data as this shard, which has its part of the space.
     const missingOnVolume = this.#aboveShare(named, usage.bytes / volumeShare, counts);
-    if (missingOnVolume > 0) return { kind: "kept", limit: "volume", isEndUsers: true, missingBytes: missingOnVolume };
+    if (missingOnVolume > 0) return { ...ofShare, limit: "volume", missingBytes: missingOnVolume };
     return undefined;
   }
 
@@ -107,7 +116,12 @@ export class Shortages {
     const countsPinned = counts.pinnedBytes > limitBytes * END_USER_PINNED_SHARE;
     const counted = growths.filter(({ key }) => countsPinned || !isPinnedKey(key));
     const addedBytes = sumOf(counted.map((growth) => kept.addedKeptBytes(growth, "budget")));
-    return addedBytes === 0 ? 0 : Math.max(0, counts.held() + addedBytes - shareBytes);
+    if (addedBytes === 0) return 0;
+    const isShortening = counted.every((growth) => kept.purposeOf(growth, "budget") === "shortening");
+    return Math.max(
+      0,
+      counts.held() + addedBytes - (isShortening ? limitBytes * END_USER_SHORTENING_SHARE : shareBytes),
+    );
   }
 
   /** A namespace may hold only as much of PINNED_SHARE as stays free (as in shares.ts). */
@@ -121,29 +135,49 @@ export class Shortages {
     return { kind: "kept", limit: "pinned", namespace, missingBytes: UNKNOWN };
   }
 
-  #quota(namespace: string, growths: readonly Growth[], addedBytes: number): Shortage | undefined {
+  #quota(namespace: string, growths: readonly Growth[], addedBytes: number, isEndUser: boolean): Shortage | undefined {
     const { kept, occupancy, store } = this.#deps;
     const { bytes } = store.usage.of(namespace);
     const missingBytes = bytes + occupancy.reserved.of(namespace) + addedBytes - occupancy.rowQuota(namespace);
     if (addedBytes === 0 || missingBytes <= 0) return undefined;
     const evictableBytes = bytes - kept.bytesIn(namespace);
     if (missingBytes > evictableBytes)
-      return { kind: "kept", limit: "quota", namespace, missingBytes: missingBytes - evictableBytes };
+      return this.#ofKept(
+        growths,
+        { limit: "quota", namespace, missingBytes: missingBytes - evictableBytes },
+        isEndUser,
+      );
     const isKeptWrite = growths.some((growth) => kept.isKeptWrite(growth, "quota"));
     return { kind: "evictable", namespace, addedBytes, missingBytes, isKeptWrite };
   }
 
   /** Uses the counters to tell whether eviction can help. A pass over the rows of a large shard would take minutes. */
-  #budget(growths: readonly Growth[], addedBytes: number): Shortage | undefined {
+  #budget(growths: readonly Growth[], addedBytes: number, isEndUser: boolean): Shortage | undefined {
     const { budgetBytes, kept, occupancy } = this.#deps;
     const missingBytes = occupancy.usedBytes + addedBytes - budgetBytes;
     if (addedBytes === 0 || missingBytes <= 0) return undefined;
     const { evictableBytes } = kept;
     if (missingBytes > evictableBytes)
-      return { kind: "kept", limit: "budget", missingBytes: missingBytes - evictableBytes };
+      return this.#ofKept(growths, { limit: "budget", missingBytes: missingBytes - evictableBytes }, isEndUser);
     const isKeptWrite = growths.some((growth) => kept.isKeptWrite(growth, "budget"));
     return { kind: "evictable", addedBytes, missingBytes, isKeptWrite };
   }
+
+  /** Returns the shortage of a limit that is full of kept data, unless the reserve covers the write. */
+  #ofKept(growths: readonly Growth[], full: FullLimit, isEndUser: boolean): KeptShortage | undefined {
+    if (isEndUser) return { kind: "kept", ...full, isForRecord: hasRecord(growths) };
+    const { budgetBytes, kept, occupancy } = this.#deps;
+    const { limit, namespace, missingBytes } = full;
+    const added = { data: 0, record: 0, pinned: 0, counter: 0, shortening: 0 } satisfies Added;
+    for (const growth of growths) added[kept.purposeOf(growth, limit)] += kept.addedBytes(growth);
+    const limitBytes = namespace === undefined ? budgetBytes : occupancy.quota(namespace);
+    const lack = lackBeyondReserve(added, missingBytes, limitBytes, occupancy.held(namespace));
+    return lack && { kind: "kept", ...full, missingBytes: lack.missingBytes, isForRecord: lack.purpose === "record" };
+  }
+}
+
+interface FullLimit extends Pick<KeptShortage, "namespace" | "missingBytes"> {
+  readonly limit: "budget" | "quota";
 }
 
 /** The data below one limit. */
@@ -156,6 +190,10 @@ interface ShareCounts {
 
 function byNamespace(growths: readonly Growth[]): Map<string, Growth[]> {
   return Map.groupBy(growths, ({ key }) => chargedNamespaceOf(key));
+}
+
+function hasRecord(growths: readonly Growth[]): boolean {
+  return growths.some(({ key }) => isRecordKey(key));
 }
 
 function sumOf(numbers: readonly number[]): number {

@@ -27,7 +27,7 @@ export class ReadEstimates {
       bytes += Math.min(VALUE_BYTES_MAX, (store.sizeOf(slot, key) ?? 0) + (this.#growth.get(key) ?? 0));
     }
     // A mutation with a known idempotency key reads the first outcome instead, even if it is another command.
-    const first = keyed.idempotency && store.remembered(keyed.slot, keyed.key, keyed.idempotency.id)?.outcome;
+    const first = keyed.idempotency && store.firstAnswer(keyed.slot, keyed.key, keyed.idempotency.id)?.outcome;
     return Math.max(Math.min(bytes, TRANSACTION_READ_BYTES_MAX), first === undefined ? 0 : bytesReturned(first));
   }
 

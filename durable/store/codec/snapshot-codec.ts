@@ -69,6 +69,7 @@ const USAGE = new Row<Usage>({
   owner: optional(string),
   evictableBytes: optional(count()),
   evictableKeys: optional(count()),
+  recordBytes: optional(count()),
 });
 const COMPACTION = new Row<CompactionState>({
   garbageSinceMs: optional(count()),

@@ -6,7 +6,7 @@ import { contentType, LIFETIME, lifetimeProblem } from "../model/header.ts";
 import { accountedBytes } from "../model/sizes.ts";
 import { bytes } from "../schema/fields.ts";
 import type { Workspace } from "../state/workspace.ts";
-import { type Command, ITS_KEY, ITS_ROW, type KeyedMutation, NEVER, type Result } from "./command.ts";
+import { ALWAYS, type Command, ITS_KEY, ITS_ROW, type KeyedMutation, NEVER, type Result } from "./command.ts";
 import { bytesOf, capacityRefusal, refusalOf, rewrite, targetOf } from "./target.ts";
 
 const fields = {
@@ -35,6 +35,7 @@ export const append: Command<AppendMutation, "stored"> = {
   // The command copies the existing value to append to it.
   reads: ITS_ROW,
   returnsValues: NEVER,
+  isCumulative: ALWAYS,
   apply,
 };
 

@@ -46,6 +46,10 @@ export interface Growth {
   /** Whether the new row is made from the existing one, whose attributes stay. Absent: it replaces that row. */
   readonly isRewritten?: boolean | undefined;
   readonly isEvictable?: boolean | undefined;
+  /** Whether the value is in parts that were stored before. Absent: the row has the value. */
+  readonly isInParts?: boolean | undefined;
+  /** Only for a counter: returns the size that its existing value will have. */
+  readonly valueBytesAfter?: ((value: Uint8Array) => number) | undefined;
 }
 
 export interface Command<M extends KeyedMutation, S extends Success["kind"] = Success["kind"]> {
@@ -75,12 +79,15 @@ export interface Command<M extends KeyedMutation, S extends Success["kind"] = Su
   needsOnlyRead?(mutation: M): boolean;
   /** Whether the edge may retry the mutation without an idempotency key. Default: false. */
   isIdempotent?(mutation: M): boolean;
+  /** Whether a repeat would count or act again, even without conditions or returned values. Default: false. */
+  isCumulative?(mutation: M): boolean;
   /** Applies the mutation. Every replica runs it, so it must depend on its arguments alone. */
   apply(work: Workspace, mutation: M): Result<S>;
 }
 
 export type MutationOf<C> = C extends { apply(work: Workspace, mutation: infer M): unknown } ? M : never;
 
+export const ALWAYS = (): boolean => true;
 export const NEVER = (): boolean => false;
 export const NONE = (): readonly never[] => [];
 export const ITS_ROW = (mutation: KeyedMutation): readonly RowPosition[] => [mutation];
@@ -133,6 +140,9 @@ function headerProblem<M extends KeyedMutation>(
 ): string | undefined {
   const found = parseKey(mutation.key)?.kind;
   if (found === undefined || !keys.includes(found)) return `key: expected one of kind ${keys.join(", ")} for ${kind}`;
-  const isValid = checksConditions || CONDITION_NAMES.every((name) => mutation[name] === undefined);
-  return isValid ? undefined : `${kind}: expected no conditions`;
+  return checksConditions || !hasConditions(mutation) ? undefined : `${kind}: expected no conditions`;
+}
+
+export function hasConditions(mutation: KeyedMutation): boolean {
+  return CONDITION_NAMES.some((name) => mutation[name] !== undefined);
 }

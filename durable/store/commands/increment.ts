@@ -6,7 +6,7 @@ import { LIFETIME, lifetimeProblem } from "../model/header.ts";
 import { accountedBytes } from "../model/sizes.ts";
 import { flag, optional, text } from "../schema/fields.ts";
 import type { Workspace } from "../state/workspace.ts";
-import { type Command, ITS_KEY, ITS_ROW, type KeyedMutation, NEVER, type Result } from "./command.ts";
+import { ALWAYS, type Command, ITS_KEY, ITS_ROW, type KeyedMutation, NEVER, type Result } from "./command.ts";
 import { bytesOf, capacityRefusal, refusalOf, rewrite, targetOf } from "./target.ts";
 
 const INT64_MIN = -(2n ** 63n);
@@ -61,12 +61,17 @@ export const increment: Command<IncrementMutation, "number"> = {
     const isEmpty = min !== undefined && max !== undefined && isAbove(min, max, isFloat);
     return isEmpty ? "min: expected no more than max" : lifetimeProblem(mutation);
   },
-  growthsOf: ({ slot, key }) => [
-    { slot, key, rowBytes: accountedBytes({ ...NUMBER_ROW, key }), valueBytes: 0, isRewritten: true },
-  ],
+  growthsOf(mutation) {
+    const { slot, key } = mutation;
+    const rowBytes = accountedBytes({ ...NUMBER_ROW, key });
+    const valueBytesAfter = (value: Uint8Array): number =>
+      sumWith(numberTextOf(value), mutation)?.length ?? value.byteLength;
+    return [{ slot, key, rowBytes, valueBytes: 0, isRewritten: true, valueBytesAfter }];
+  },
   wakes: ITS_KEY,
   reads: ITS_ROW,
   returnsValues: NEVER,
+  isCumulative: ALWAYS,
   apply,
 };
 
@@ -84,7 +89,7 @@ function apply(work: Workspace, mutation: IncrementMutation): Result<"number"> {
   const isReadable = before !== undefined && isNumberText(before, mutation.isFloat === true);
   if (!isReadable || current?.extras?.parts !== undefined)
     return { kind: "not_a_number", version: current?.version ?? 0 };
-  const after = mutation.isFloat === true ? addFloats(before, mutation) : addIntegers(before, mutation);
+  const after = sumWith(before, mutation);
   if (after === undefined) return { kind: "out_of_range", value: before };
   const noCapacity = capacityRefusal(work, mutation.key, present);
   if (noCapacity !== undefined) return noCapacity;
@@ -102,6 +107,12 @@ export function isNumberText(text: string, isFloat: boolean): boolean {
   if (text.length > NUMBER_CHARS_MAX) return false;
   if (isFloat) return FLOAT.test(text) && Number.isFinite(Number(text));
   return INTEGER.test(text) && isInt64(BigInt(text));
+}
+
+/** The result as text. Undefined if `before` is no number, or if the result is out of range. */
+function sumWith(before: string | undefined, mutation: IncrementMutation): string | undefined {
+  if (before === undefined || !isNumberText(before, mutation.isFloat === true)) return undefined;
+  return mutation.isFloat === true ? addFloats(before, mutation) : addIntegers(before, mutation);
 }
 
 function addIntegers(before: string, { by, min, max, clamps }: IncrementMutation): string | undefined {

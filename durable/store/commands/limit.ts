@@ -111,6 +111,7 @@ export const limit: Command<LimitMutation, "limited"> = {
   wakes: NONE,
   reads: (mutation) => [{ slot: mutation.slot, key: limitKey(mutation) }],
   returnsValues: NEVER,
+  isCumulative: ({ cost, refund = 0 }) => cost + refund > 0,
   apply,
 };
 

@@ -1,6 +1,6 @@
 // Pure. Deletes rows that the leader found dead or worth evicting. Also writes the effect of soft purges into rows.
 
-import { parsePartKey } from "../../../common/keys/keyspace.ts";
+import { isRecordKey, parsePartKey } from "../../../common/keys/keyspace.ts";
 import { RECLAIM_ROWS_MAX } from "../../../common/keys/limits.ts";
 import type { StoredRow } from "../model/entry.ts";
 import type { Outcome } from "../model/outcomes.ts";
@@ -67,7 +67,8 @@ function mayReclaim(work: Workspace, row: StoredRow, evicts: boolean): boolean {
   // While an intent locks a key, its value is not evicted and its parts are not deleted. The transaction has read the
   // value and may extend its lifetime, and would then need the parts.
   if (work.shardMetadata.transactions.locks.has(part?.key ?? row.key) && (evicts || part !== undefined)) return false;
-  if (part === undefined) return evicts || aliveAt(work, row, work.clockMs) === undefined;
+  // A kept record has no version of its own, so the version does not tell it from an expired one that it has replaced.
+  if (part === undefined) return (evicts && !isRecordKey(row.key)) || aliveAt(work, row, work.clockMs) === undefined;
   const owner = work.peek(row.slot, part.key);
   const living = owner === undefined ? undefined : aliveAt(work, owner, work.clockMs);
   return living?.extras?.parts?.upload !== part.upload;

@@ -4,7 +4,7 @@
 import type { GetOperation } from "../model/mutation.ts";
 import type { Outcome, Success } from "../model/outcomes.ts";
 import { Union } from "../schema/fields.ts";
-import type { InternalMutation, MutationOf } from "./command.ts";
+import { hasConditions, type InternalMutation, type MutationOf } from "./command.ts";
 import { COMPACT } from "./compact.ts";
 import { FORGET_PURGES, PURGE, RAISE_REVISION } from "./purge.ts";
 import { FORGET_OUTCOMES, RECLAIM } from "./reclaim.ts";
@@ -50,6 +50,16 @@ export function isClientWrite(mutation: Mutation): boolean {
   // A read renews a sliding lifetime with such a touch.
   if (mutation.kind === "touch" && mutation.isAccess === true) return false;
   return mutation.kind === "purge" || mutation.kind === "decide" || isKeyMutation(mutation);
+}
+
+/** Whether a repeat of the mutation would count again, or could act or answer differently than its caller has meant. */
+export function actsTwice(mutation: KeyMutation): boolean {
+  return commandOf(mutation).isCumulative?.(mutation) === true || hasConditions(mutation) || returnsValues(mutation);
+}
+
+/** Whether the store remembers the mutation's outcome in a row of its own (kept-records.ts). */
+export function needsKeptRecord({ idempotency }: Mutation): boolean {
+  return idempotency?.retention === "kept";
 }
 
 /** Whether the outcome may contain stored values. */

@@ -111,6 +111,7 @@ export const transaction: Command<TransactionMutation, "transaction"> = {
   returnsValues: (mutation) =>
     operationsOf(mutation).some((one) => one.kind === "get" || commandOf(one).returnsValues(one)),
   isIdempotent: isReadOnly,
+  isCumulative: (mutation) => !isReadOnly(mutation),
   apply: (work, mutation) => commitBranch(work, mutation, comparisonsHold(work, mutation)),
 };
 

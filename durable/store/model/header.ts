@@ -36,7 +36,7 @@ import {
   text,
 } from "../schema/fields.ts";
 import { isCount } from "../schema/framing.ts";
-import type { MutationHeader, Parts, PurgeBarrier, PurgeStep, SlotState } from "./mutation.ts";
+import type { Idempotency, MutationHeader, Parts, PurgeBarrier, PurgeStep, SlotState } from "./mutation.ts";
 
 /** Maximum number of bytes of an encoded version. */
 const VERSION_BYTES = 9;
@@ -84,7 +84,13 @@ export const requestId = fieldValue(1, IDEMPOTENCY_KEY_BYTES_MAX);
 /** Fields that follow slot and key in each mutation of a key. */
 export const HEADER_FIELDS: Schema<Omit<MutationHeader, "slot" | "key">> = {
   ...CONDITIONS,
-  idempotency: optional(new Row({ id: requestId, fingerprint: fieldValue(1, FINGERPRINT_BYTES_MAX) })),
+  idempotency: optional(
+    new Row<Idempotency>({
+      id: requestId,
+      fingerprint: fieldValue(1, FINGERPRINT_BYTES_MAX),
+      retention: optional(oneOf("kept", "retries")),
+    }),
+  ),
   owner,
   isEndUser: flag,
 };

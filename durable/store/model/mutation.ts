@@ -12,6 +12,11 @@ export interface Idempotency {
   readonly id: string;
   /** Hash of the request. The same id with another fingerprint is an `idempotency_conflict`. */
   readonly fingerprint: string;
+  /**
+   * How firmly the shard holds the record. `kept`: for its whole retention (kept-records.ts). `retries`: the id serves only
+   * the retries of one call, so the record is the first to give way. Absent, as in earlier formats: it gives way after those.
+   */
+  readonly retention?: "kept" | "retries" | undefined;
 }
 
 export interface MutationHeader extends Conditions {

@@ -1,5 +1,5 @@
 // Pure. The outcomes of mutations with idempotency keys. Newer ones are in memory until the next checkpoint, older ones
-// in the last checkpoint.
+// in the last checkpoint. Kept records are rows instead: see kept-records.ts.
 
 import { invariant } from "../../../common/invariant.ts";
 import type { CheckpointReader, IdempotencyRecord, RowPosition } from "../model/entry.ts";

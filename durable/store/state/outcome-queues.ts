@@ -1,7 +1,8 @@
 // Pure. Counts the bytes of idempotency records by namespace and caller, and decides which are dropped when the leader
 // needs space. The caller with the most bytes loses its oldest records ("longest queue drop": Suter et al., "Design
 // Considerations for Supporting TCP with Per-flow Queueing", 1998). So a caller that floods a shard shortens only the
-// time in which its own retries are safe.
+// time in which its own retries are safe. Of one caller's records, those that serve only retries give way first.
+// Kept records are in no queue: see kept-records.ts.
 //
 //   0 ── forgotten ──▶ `forgotten` ── remembered ──▶ `end`        a record's `sequence` is the position of its last byte
 //
@@ -11,12 +12,18 @@ import { invariant } from "../../../common/invariant.ts";
 import { chargedNamespaceOf } from "../../../common/keys/keyspace.ts";
 import { hash32 } from "../../../routing/hash.ts";
 import type { IdempotencyRecord, OutcomeQueue } from "../model/entry.ts";
+import type { Idempotency } from "../model/mutation.ts";
 import { accountedRecordBytes } from "../model/sizes.ts";
 
-// The next five values affect outcomes, so they must be the same on all replicas.
+// The next six values affect outcomes, so they must be the same on all replicas.
 
-/** Number of groups of callers. */
+/** Number of groups of callers. The records that serve only retries have a second set of groups after these. */
 export const OUTCOME_GROUPS = 16;
+/**
+ * The part of a caller's space that its other records cannot take from those that serve only retries. Without it, a bulk
+ * load with chosen keys would leave no room for these, and a retried increment would count twice.
+ */
+const RETRIES_SHARE_MIN = 1 / 4;
 /**
  * Maximum number of queues with a namespace, because every checkpoint and every chunk of a snapshot contains them all.
  * Further records go into one shared queue for each group, and count only towards the shard's budget.
@@ -36,8 +43,13 @@ export const OUTCOME_EXPIRY_STEP_MS = 12 * 60 * 60 * 1000;
  * Number of a caller's group. Group 0 is for administrators (`owner` is undefined). Other callers are divided among the
  * other groups by the hash of their id.
  */
-export function groupOfOwner(owner: string | undefined): number {
-  return owner === undefined ? 0 : 1 + (hash32(owner) % (OUTCOME_GROUPS - 1));
+export function groupOfOwner(owner: string | undefined, retention?: Idempotency["retention"]): number {
+  const callers = owner === undefined ? 0 : 1 + (hash32(owner) % (OUTCOME_GROUPS - 1));
+  return retention === "retries" ? OUTCOME_GROUPS + callers : callers;
+}
+
+function callersOf(group: number): number {
+  return group % OUTCOME_GROUPS;
 }
 
 export class OutcomeQueues {
@@ -112,14 +124,27 @@ export class OutcomeQueues {
    */
   trim(bytesMax: number, namespace?: string): void {
     const queues = this.all().filter((queue) => namespace === undefined || queue.namespace === namespace);
-    const groups = Array.from({ length: OUTCOME_GROUPS }, (_, group) => queues.filter((one) => one.group === group));
+    const groups = Array.from({ length: OUTCOME_GROUPS }, (_, callers) =>
+      queues.filter(({ group }) => callersOf(group) === callers),
+    );
     // Divides the bytes among callers first, then among namespaces. Otherwise a caller could hide its records in many
     // namespaces.
     const groupBytesMax = levelOf(groups.map(outcomeBytesOf), bytesMax);
     for (const own of groups) {
-      const queueBytesMax = Math.max(1, levelOf(own.map(sizeOf), groupBytesMax));
-      for (const queue of own) this.#set({ ...queue, forgotten: Math.max(queue.forgotten, queue.end - queueBytesMax) });
+      const forRetries = own.filter(({ group }) => group >= OUTCOME_GROUPS);
+      const others = own.filter(({ group }) => group < OUTCOME_GROUPS);
+      const leftBytes = Math.max(groupBytesMax - outcomeBytesOf(others), Math.floor(groupBytesMax * RETRIES_SHARE_MIN));
+      const retriesBytes = Math.min(outcomeBytesOf(forRetries), leftBytes);
+      this.#shorten(forRetries, retriesBytes);
+      this.#shorten(others, groupBytesMax - retriesBytes);
     }
+  }
+
+  /** Shortens the longest of these queues, until they have at most `bytesMax` together. */
+  #shorten(queues: readonly OutcomeQueue[], bytesMax: number): void {
+    const queueBytesMax = Math.max(1, levelOf(queues.map(sizeOf), bytesMax));
+    for (const queue of queues)
+      this.#set({ ...queue, forgotten: Math.max(queue.forgotten, queue.end - queueBytesMax) });
   }
 
   /** Whether a record of this size may go into the queue of its namespace. */
@@ -127,9 +152,10 @@ export class OutcomeQueues {
     if (!this.#queues.has(nameOf(namespace, group)) && this.#queues.size >= OUTCOME_QUEUES_MAX) return false;
     if (bytes <= LARGE_OUTCOME_BYTES) return true;
     const others = this.all().filter(
-      (queue) => queue.group === group && queue.namespace !== undefined && queue.namespace !== namespace,
+      (queue) =>
+        callersOf(queue.group) === callersOf(group) && queue.namespace !== undefined && queue.namespace !== namespace,
     );
-    return others.length < LARGE_OUTCOME_QUEUES_MAX;
+    return new Set(others.map((queue) => queue.namespace)).size < LARGE_OUTCOME_QUEUES_MAX;
   }
 
   #set(queue: OutcomeQueue): void {

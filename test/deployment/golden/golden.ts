@@ -198,9 +198,9 @@ async function leaveGarbage({ deployment, halo: root, time }: Cluster): Promise<
   await purgeAll(halo);
   for (const key of KEYS) await halo.increment(key, 1, { idempotencyKey: key, ttlMs: 1_000 });
   // These outcomes exceed their share of the quota.
-  for (const idempotencyKey of KEYS) {
+  for (const _ of KEYS) {
     await halo.set("large", "x".repeat(200_000), text);
-    await halo.getAndDelete("large", text, { idempotencyKey });
+    await halo.getAndDelete("large", text);
   }
   await halo.transaction({ onSuccess: [op.set("single", "shard", text, { ttlMs: 1_000 })] });
   // The release of a fill lease is logged only if it has an idempotency key.

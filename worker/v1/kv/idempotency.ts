@@ -1,10 +1,13 @@
 // Idempotency-Key makes a retry of a write safe. The store remembers the outcome under the key and this id, with a
-// fingerprint of the request. The same id with another fingerprint is a conflict.
+// fingerprint of the request. The same id with another fingerprint is a conflict. This file also decides how firmly the
+// shard holds each record.
 
 import { type Parsed, parsed, refused } from "../../../common/http/problem.ts";
 import { tagsOf } from "../../../common/http/tags.ts";
-import type { KeyMutation, TransactionOperation } from "../../../durable/wire/commands.ts";
-import { encodeBatch, isReadOnly } from "../../../durable/wire/commands.ts";
+import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
+import { parseKey } from "../../../common/keys/keyspace.ts";
+import type { Idempotency, KeyMutation, TransactionOperation } from "../../../durable/wire/commands.ts";
+import { actsTwice, encodeBatch, isReadOnly } from "../../../durable/wire/commands.ts";
 import { sha256Hex } from "../../auth/scoped-tokens.ts";
 
 /** The longest id. Every write that has an id stores it. A UUID has 36 characters. */
@@ -23,6 +26,38 @@ export function parseIdempotencyKey(header: string): Parsed<string> {
   );
 }
 
+/** Whether the caller has generated the request's idempotency keys, only to make its own retries safe. */
+export function readIsForRetries(headers: Headers): Parsed<boolean> {
+  const header = headers.get("Idempotency-Scope");
+  if (header === null || header === "retries") return parsed(header !== null);
+  return refused("malformed-idempotency-key", 'Idempotency-Scope: expected "retries", or no such header');
+}
+
+/**
+ * The record of a key that the application has chosen is kept if a repeat would count or act twice. A lock is no such
+ * write, because its lease ends by itself. Visitors of an anonymous namespace must not be able to add kept data.
+ */
+function retentionOf(mutation: KeyMutation, isForRetries: boolean): Idempotency["retention"] {
+  if (isForRetries) return "retries";
+  const name = parseKey(mutation.key);
+  const isExempt =
+    name === undefined ||
+    isAnonymousNamespace(name.namespace) ||
+    (name.kind === "lock" && mutation.kind !== "transaction");
+  return !isExempt && actsTwice(mutation) ? "kept" : undefined;
+}
+
+/** Returns the mutation with an idempotency key. `digest`: as in `fingerprintOf`. */
+export async function identified<T extends KeyMutation>(
+  mutation: T,
+  { id, isForRetries }: { readonly id: string; readonly isForRetries: boolean },
+  digest?: string | undefined,
+): Promise<T> {
+  const retention = retentionOf(mutation, isForRetries);
+  const fingerprint = await fingerprintOf(mutation, digest);
+  return { ...mutation, idempotency: { id, fingerprint, ...(retention && { retention }) } };
+}
+
 /**
  * Adds the request's Idempotency-Key, if it has one, to the mutation. For a value in parts, `digest` is the value's
  * digest.
@@ -36,10 +71,12 @@ export async function withIdempotency<T extends KeyMutation>(
   if (header === null) return parsed(mutation);
   const id = parseIdempotencyKey(header);
   if (!id.ok) return id;
+  const isForRetries = readIsForRetries(headers);
+  if (!isForRetries.ok) return isForRetries;
   // A read-only mutation gets no idempotency key. Its remembered outcome would contain the values that were read, so a
   // token that may only read could fill the shard.
   if (isReadOnly(mutation)) return parsed(mutation);
-  return parsed({ ...mutation, idempotency: { id: id.value, fingerprint: await fingerprintOf(mutation, digest) } });
+  return parsed(await identified(mutation, { id: id.value, isForRetries: isForRetries.value }, digest));
 }
 
 /**

@@ -9,7 +9,7 @@ import { mutationProblem as problemIn } from "../../../durable/wire/commands.ts"
 import { evictableOf } from "../../http/evictable.ts";
 import { targetIn } from "../../http/key-target.ts";
 import type { BatchOperation } from "../../shards/operations.ts";
-import { fingerprintOf } from "../kv/idempotency.ts";
+import { identified } from "../kv/idempotency.ts";
 import { type ApiOperation, mutationOf } from "./operations.ts";
 import type { ApiConditions } from "./schema-parts.ts";
 import { bytesOfValue } from "./values.ts";
@@ -19,13 +19,13 @@ export async function batchOperationOf(
   namespace: string,
   operation: ApiOperation,
   defaultKey?: string,
+  isForRetries = false,
 ): Promise<Parsed<BatchOperation>> {
   const mutation = operationOf(namespace, operation);
   if (!mutation.ok || mutation.value.kind === "get" || operation.op === "get") return mutation;
   const { idempotencyKey = defaultKey } = operation;
   if (idempotencyKey === undefined) return parsed(mutation.value);
-  const fingerprint = await fingerprintOf(mutation.value);
-  return parsed({ ...mutation.value, idempotency: { id: idempotencyKey, fingerprint } });
+  return parsed(await identified(mutation.value, { id: idempotencyKey, isForRetries }));
 }
 
 /** Converts an operation without its idempotency key. */

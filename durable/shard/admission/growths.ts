@@ -1,0 +1,62 @@
+// Pure. Lists the rows that a write may add or enlarge: those of its command, and its kept idempotency record.
+
+import { recordKey } from "../../../common/keys/keyspace.ts";
+import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import type { KeyMutation, Mutation, Outcome } from "../../store/command.ts";
+import type { Growth } from "../../store/commands/command.ts";
+import { commandOf, isKeyMutation, needsKeptRecord, returnsValues } from "../../store/commands/table.ts";
+import { operationGrowths, operationsOf } from "../../store/commands/transaction.ts";
+import { bytesReturned } from "../../store/model/sizes.ts";
+import { keptRecordBytes } from "../../store/state/kept-records.ts";
+import type { Store } from "../../store/store.ts";
+import { ByteSums } from "./byte-sums.ts";
+
+export class Growths {
+  readonly #store: Store;
+  /**
+   * By key: the size of the values that end users have in flight. An end user could otherwise send many transactions that
+   * read such a value, and their records would all be admitted as small ones.
+   */
+  readonly valuesInFlight = new ByteSums();
+
+  constructor(store: Store) {
+    this.#store = store;
+  }
+
+  /** For a step of a transaction, these are the rows of this shard's part. */
+  of(mutation: Mutation): readonly Growth[] {
+    const write = "transaction" in mutation ? mutation.transaction : mutation;
+    if (!isKeyMutation(write)) return [];
+    const growths = commandOf(write).growthsOf(write);
+    const { slot, key, idempotency } = write;
+    if (idempotency === undefined || !needsKeptRecord(write)) return growths;
+    const others = resultsOfOtherShards(mutation);
+    const results = write.kind === "transaction" ? 1 + operationsOf(write).length + others.length : 1;
+    const returnedBytes = others.reduce((sum, outcome) => sum + bytesReturned(outcome), this.#returnedBytes(write));
+    const rowBytes = keptRecordBytes(key, idempotency, results, Math.min(VALUE_BYTES_MAX, returnedBytes));
+    return [...growths, { slot, key: recordKey(key, idempotency.id), rowBytes, valueBytes: 0 }];
+  }
+
+  /** The size of the stored values that the outcome may contain. */
+  #returnedBytes(write: KeyMutation): number {
+    if (write.kind !== "transaction")
+      return returnsValues(write) ? (this.#store.sizeOf(write.slot, write.key) ?? 0) : 0;
+    let bytes = 0;
+    for (const branch of [write.onSuccess, write.onFailure]) {
+      // An operation also sees what the earlier ones of its branch have written.
+      const written = new ByteSums();
+      for (const one of branch) {
+        const { slot, key } = one;
+        if (returnsValues(one))
+          bytes += (this.#store.sizeOf(slot, key) ?? 0) + this.valuesInFlight.of(key) + written.of(key);
+        for (const { valueBytes } of operationGrowths(one)) written.add(key, valueBytes);
+      }
+    }
+    return bytes;
+  }
+}
+
+function resultsOfOtherShards(mutation: Mutation): readonly Outcome[] {
+  if (mutation.kind !== "decide" || mutation.votes === undefined) return [];
+  return [...mutation.votes.onSuccess, ...mutation.votes.onFailure].map(({ outcome }) => outcome);
+}

@@ -1,0 +1,56 @@
+// Pure. The reserve beyond a full budget or quota. It keeps a full Halo useful, and only the application may use it.
+//
+//   limit ──── one step ────▶ ──── another step ────▶ ──── SHORTENING_BYTES_MAX ────▶
+//         kept records stop     locks and rate limits    the parts of a value that
+//                                        stop            replaces a larger one stop
+//
+// Kept records stop first, because no purge frees them: they must not end the rate limits for a day. Records and pinned
+// rows may each have one step of their own, however far other data is above the limit, as it is after a quota was lowered.
+// A counter that exists may always gain digits, of which it has at most NUMBER_CHARS_MAX.
+
+import { RESERVE_STEP_BYTES_MAX, RESERVE_STEP_SHARE, SHORTENING_BYTES_MAX } from "../../../common/keys/budget.ts";
+
+/** What the bytes of a write are for. `data` gets no reserve. */
+export type Purpose = "data" | "record" | "pinned" | "counter" | "shortening";
+
+/** The bytes that one write adds. */
+export type Added = Readonly<Record<Purpose, number>>;
+
+/** The data below one limit that cannot be evicted, including that of writes in flight. */
+export interface Held {
+  readonly keptBytes: number;
+  readonly recordBytes: number;
+  readonly pinnedBytes: number;
+}
+
+/** The part of a write that finds no space, and how many bytes would have to go. */
+export interface Lack {
+  readonly purpose: Purpose;
+  readonly missingBytes: number;
+}
+
+export function totalOf({ data, record, pinned, counter, shortening }: Added): number {
+  return data + record + pinned + counter + shortening;
+}
+
+/**
+ * Returns what does not fit, or undefined if the reserve covers the write. `missingBytes`: how far the whole write would
+ * exceed the limit if all evictable values were gone.
+ */
+export function lackBeyondReserve(
+  added: Added,
+  missingBytes: number,
+  limitBytes: number,
+  held: Held,
+): Lack | undefined {
+  const stepBytes = Math.min(limitBytes * RESERVE_STEP_SHARE, RESERVE_STEP_BYTES_MAX);
+  // Leaves out the records that give way. They count towards the limit, and would otherwise use up the reserve.
+  const excessBytes = held.keptBytes + totalOf(added) - limitBytes;
+  const lacks: readonly Lack[] = [
+    { purpose: "data", missingBytes: missingBytes - (totalOf(added) - added.data) },
+    { purpose: "record", missingBytes: Math.min(excessBytes, held.recordBytes + added.record) - stepBytes },
+    { purpose: "pinned", missingBytes: Math.min(excessBytes - stepBytes, held.pinnedBytes + added.pinned) - stepBytes },
+    { purpose: "shortening", missingBytes: excessBytes - 2 * stepBytes - SHORTENING_BYTES_MAX },
+  ];
+  return lacks.find((lack) => added[lack.purpose] > 0 && lack.missingBytes > 0);
+}
