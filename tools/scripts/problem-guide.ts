@@ -58,7 +58,7 @@ const CAPACITY = {
       "The write does not fit, and Halo may not evict anything to make room. Kept data fills the shard or the namespace's quota, or the object's database, the free plan's account or the container's volume is full. The writes of end users are refused from 80% on. `detail` says which. Reads and deletes still work.",
     change: "No, for a single write. A purge or an import keeps the part that it has finished.",
     action:
-      "Follow the advice in `detail`, or delete data. Write the values that you can load again with `evictable: true`. See [Writes fail with 507](../operate/runbooks/requests.md#writes-fail-with-507).",
+      "Follow the advice in `detail`, or delete data. Once there is space, write the values that you can load again with `evictable: true`. See [Writes fail with 507](../operate/runbooks/requests.md#writes-fail-with-507).",
   },
   "plan-quota-exceeded": {
     meaning: "The Cloudflare account has used up a daily quota of the free plan, such as that for rows written.",

@@ -1,12 +1,13 @@
 // Pure. Says which limit has refused a write, and how to make room. It names only the ways that work for this cluster.
+// The option `evictable` is none of them, because an evictable value needs free space too.
 
-import { END_USER_SHARE, STORAGE_BYTES_LIMIT } from "../../../common/keys/budget.ts";
+import { END_USER_SHARE, FREE_STORAGE_BYTES_MAX, STORAGE_BYTES_LIMIT } from "../../../common/keys/budget.ts";
 import { SHARDS_MAX } from "../../../routing/topology/cluster-config.ts";
 import type { StorageOptions } from "../host/replica-options.ts";
 import type { KeptShortage } from "./shortage.ts";
 
-const FREE_SPACE =
-  'delete values, write cached ones with the option evictable, or set "evict": true in HALO_NAMESPACES for a pure cache';
+const FREE_SPACE = 'delete or purge values, or set "evict": true in HALO_NAMESPACES for a pure cache';
+const MOVE_TO_PAID = 'move to the Workers Paid plan and set HALO_PLAN to "paid"';
 
 /** The reason for which a write is refused. `cure`: the result of `budgetCure`. */
 export function fullReason(shortage: Pick<KeptShortage, "limit" | "namespace" | "isEndUsers">, cure: string): string {
@@ -42,10 +43,15 @@ export function budgetCure(options: StorageOptions, shape: Shape): string {
 
 function waysToGrow({ shardsOnPlan, storageBytesMax }: StorageOptions, { shards, isDivisible }: Shape): string[] {
   const ways: string[] = [];
-  if (!isDivisible) ways.push("spread the keys over more hash tags");
-  else if (shards < Math.min(SHARDS_MAX, shardsOnPlan ?? SHARDS_MAX)) ways.push("raise the maximum of HALO_SHARDS");
-  // The free plan limits the account's storage, so a larger budget would only mean fewer shards.
-  if (shardsOnPlan !== undefined) ways.push('move to the Workers Paid plan and set HALO_PLAN to "paid"');
-  else if (storageBytesMax < STORAGE_BYTES_LIMIT) ways.push("raise HALO_STORAGE_BYTES_MAX");
+  const mayGrow = shards < Math.min(SHARDS_MAX, shardsOnPlan ?? SHARDS_MAX);
+  if (isDivisible && mayGrow) ways.push("raise the maximum of HALO_SHARDS");
+  if (!isDivisible && shards > 1) ways.push("move keys to other hash tags");
+  if (!isDivisible && shards === 1 && mayGrow)
+    ways.push("move keys to other hash tags and let HALO_SHARDS allow several shards");
+  if (shardsOnPlan === undefined) {
+    if (storageBytesMax < STORAGE_BYTES_LIMIT) ways.push("raise HALO_STORAGE_BYTES_MAX");
+  } else if (storageBytesMax >= FREE_STORAGE_BYTES_MAX) ways.push(MOVE_TO_PAID);
+  // The setting is the limit here, so the paid plan alone would add nothing. A larger budget must still fit the account.
+  else ways.push(`${mayGrow ? "" : `${MOVE_TO_PAID}, then `}raise HALO_STORAGE_BYTES_MAX`);
   return ways;
 }

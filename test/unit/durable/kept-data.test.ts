@@ -1,7 +1,7 @@
 // Which rows a shard keeps, and what it tells a writer when kept data fills a limit.
 
 import { describe, expect, test } from "vitest";
-import { OVERDRAFT_BYTES, STORAGE_BYTES_LIMIT } from "../../../common/keys/budget.ts";
+import { FREE_STORAGE_BYTES_MAX, OVERDRAFT_BYTES, STORAGE_BYTES_LIMIT } from "../../../common/keys/budget.ts";
 import { partKey, storedKey, systemKey } from "../../../common/keys/keyspace.ts";
 import { COLLECTION_WAIT_MS } from "../../../durable/shard/admission/collection-wait.ts";
 import { budgetCure } from "../../../durable/shard/admission/cure.ts";
@@ -248,12 +248,18 @@ test("a lock cannot be evictable", () => {
   expect(mutationProblem(cached(systemKey("lock", "", "job")))).toMatch(/^isEvictable/);
 });
 
+const FREE = { shardsOnPlan: 5, storageBytesMax: FREE_STORAGE_BYTES_MAX };
+
 test.each([
   ["the paid plan", {}, {}, ["HALO_SHARDS", "HALO_STORAGE_BYTES_MAX"]],
   ["the largest cluster", { storageBytesMax: STORAGE_BYTES_LIMIT }, { shards: 256 }, []],
-  ["the free plan", { shardsOnPlan: 5 }, { shards: 5 }, ["HALO_PLAN"]],
-  ["the free plan, below its limit", { shardsOnPlan: 5 }, {}, ["HALO_SHARDS", "HALO_PLAN"]],
-  ["one large hash tag", {}, { isDivisible: false }, ["hash tags", "HALO_STORAGE_BYTES_MAX"]],
+  ["the free plan", FREE, { shards: 5 }, ["HALO_PLAN"]],
+  ["the free plan, below its limit", FREE, {}, ["HALO_SHARDS", "HALO_PLAN"]],
+  ["a lowered budget on the free plan", { shardsOnPlan: 5 }, {}, ["HALO_SHARDS", "HALO_STORAGE_BYTES_MAX"]],
+  ["the same in a full account", { shardsOnPlan: 5 }, { shards: 5 }, ["HALO_PLAN", "HALO_STORAGE_BYTES_MAX"]],
+  ["one large hash tag", {}, { isDivisible: false, shards: 2 }, ["hash tags", "HALO_STORAGE_BYTES_MAX"]],
+  ["the same in one shard", {}, { isDivisible: false }, ["hash tags", "HALO_SHARDS", "HALO_STORAGE_BYTES_MAX"]],
+  ["the same on a plan for one shard", { ...FREE, shardsOnPlan: 1 }, { isDivisible: false }, ["HALO_PLAN"]],
   ["the container", {}, { hasVolume: true }, ["HALO_SHARDS", "HALO_STORAGE_BYTES_MAX", "volume"]],
 ])("the cure for %s names only what helps", (_, options, shape, expected) => {
   const cure = budgetCure(
