@@ -157,7 +157,8 @@ describe("a part of a snapshot that ends with the largest row is accepted by rec
     pinnedBytes: 2 ** 50,
     evictableBytes: 2 ** 50,
     evictableKeys: 2 ** 40,
-    recordBytes: 2 ** 40,
+    // No budget has room for more in each namespace.
+    recordBytes: 2 ** 32 - 1,
     owner: "o".repeat(OWNER_CHARS_MAX),
   }));
   const expiries = new Array(4).fill([2 ** 42, 2 ** 50]);
