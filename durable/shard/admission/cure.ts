@@ -4,13 +4,25 @@
 import { END_USER_SHARE, FREE_STORAGE_BYTES_MAX, STORAGE_BYTES_LIMIT } from "../../../common/keys/budget.ts";
 import { SHARDS_MAX } from "../../../routing/topology/cluster-config.ts";
 import type { StorageOptions } from "../host/replica-options.ts";
-import type { KeptShortage } from "./shortage.ts";
+import type { KeptShortage, RecordsCause } from "./shortage.ts";
 
 const FREE_SPACE = 'delete or purge values, or set "evict": true in HALO_NAMESPACES for a pure cache';
 const MOVE_TO_PAID = 'move to the Workers Paid plan and set HALO_PLAN to "paid"';
 
+type FullLimit = Pick<KeptShortage, "limit" | "namespace" | "isEndUsers">;
+
 /** The reason for which a write is refused. `cure`: the result of `budgetCure`. */
-export function fullReason(shortage: Pick<KeptShortage, "limit" | "namespace" | "isEndUsers">, cure: string): string {
+export function fullReason(shortage: FullLimit, cure: string, records?: RecordsCause): string {
+  const reason = limitReason(shortage, cure);
+  if (records === undefined) return reason;
+  const { mayFreeValues, returnsMs } = records;
+  if (returnsMs === undefined) return `${reason}. The write needs space for the record of its idempotency key`;
+  const returns = `the records of chosen idempotency keys stay for 24 hours, and their space begins to return by ${new Date(returnsMs).toISOString()}`;
+  // No purge frees these records, so waiting takes the place of the advice to remove values.
+  return mayFreeValues ? `${reason}. Or wait: ${returns}` : reason.replace(FREE_SPACE, `wait, because ${returns}`);
+}
+
+function limitReason(shortage: FullLimit, cure: string): string {
   const { limit, namespace, isEndUsers } = shortage;
   const share = isEndUsers === true ? `the share of end users (${100 * END_USER_SHARE}%) in ` : "";
   switch (limit) {

@@ -19,6 +19,14 @@ import type { KeptData } from "./kept-data.ts";
 import type { Occupancy } from "./occupancy.ts";
 import { type Added, lackBeyondReserve } from "./reserve.ts";
 
+/** The kept idempotency records below a limit that has refused a write. */
+export interface RecordsCause {
+  /** Whether the write would fit if values were removed instead. */
+  readonly mayFreeValues: boolean;
+  /** A time by which some of the records have expired. Absent: there are none, and only the write's own does not fit. */
+  readonly returnsMs?: number | undefined;
+}
+
 /** The write would exceed a limit until values are evicted. */
 export interface EvictableShortage {
   readonly kind: "evictable";
@@ -102,6 +110,20 @@ export class Shortages {
     const missingOnVolume = this.#aboveShare(named, usage.bytes / volumeShare, counts);
     if (missingOnVolume > 0) return { ...ofShare, limit: "volume", missingBytes: missingOnVolume };
     return undefined;
+  }
+
+  /** Returns what kept idempotency records have to do with the shortage, or undefined if they hardly matter. */
+  recordsCause({ limit, namespace, isForRecord, missingBytes }: KeptShortage, nowMs: number): RecordsCause | undefined {
+    if (limit === "pinned") return undefined;
+    const { occupancy, store } = this.#deps;
+    const { keptBytes, pinnedBytes, recordBytes } = occupancy.held(namespace);
+    const valueBytes = keptBytes - pinnedBytes - recordBytes;
+    const needsExpiry = missingBytes > valueBytes && missingBytes <= valueBytes + recordBytes;
+    if (isForRecord !== true && !needsExpiry && recordBytes <= valueBytes) return undefined;
+    return {
+      mayFreeValues: !needsExpiry,
+      returnsMs: recordBytes === 0 ? undefined : store.usage.recordExpiryMs(namespace, nowMs),
+    };
   }
 
   /** Returns by how many bytes the rows would make kept data exceed the end users' share of a limit, or 0. */

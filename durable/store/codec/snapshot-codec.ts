@@ -70,6 +70,7 @@ const USAGE = new Row<Usage>({
   evictableBytes: optional(count()),
   evictableKeys: optional(count()),
   recordBytes: optional(count()),
+  recordHours: optional(count()),
 });
 const COMPACTION = new Row<CompactionState>({
   garbageSinceMs: optional(count()),

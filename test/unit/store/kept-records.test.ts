@@ -125,3 +125,15 @@ describe("of the records that give way", () => {
   it("one caller's chosen keys do not displace another caller's generated ones", () =>
     expect(leftOf(sent(40, "retries"), sent(500, undefined, "token:flood"))).toEqual([40, 60]));
 });
+
+it("a namespace knows by when its next kept record expires", () => {
+  const HOUR_MS = 3_600_000;
+  const shard = new OneShard();
+  const hourOf = (namespace: string, hour: number) =>
+    shard.store.usage.recordExpiryMs(namespace, hour * HOUR_MS) / HOUR_MS;
+  for (const hour of [1.5, 9.5, 24.5]) shard.apply(hour * HOUR_MS, increment("n", "1", kept(`${hour}`)));
+  shard.restart();
+  expect([hourOf("", 25), hourOf("", 26), hourOf("", 34), hourOf("other", 25)]).toEqual([26, 34, 49, 49]);
+  shard.apply(25.75 * HOUR_MS, { kind: "reclaim", rows: [{ slot: SLOT, key: recordKey("n", "1.5"), version: 1 }] });
+  expect(hourOf("", 25.75)).toBe(34);
+});

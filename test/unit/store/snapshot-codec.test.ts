@@ -211,7 +211,7 @@ describe("snapshot chunks", () => {
   it.each<[string, unknown]>([
     ["the chunk", [[9, 1, 3, 300, 1, [], [], 0, []], [], [], [], [], "new"]],
     ["the state", [[9, 1, 3, 300, 1, [], [], 0, [], null, "new"], [], [], []]],
-    ["a namespace's usage", [[9, 1, 3, 300, 1, [], [["", 3, 300, 0, "o", 100, 1, 50, "new"]], 0, []], [], [], []]],
+    ["a namespace's usage", [[9, 1, 3, 300, 1, [], [["", 3, 300, 0, "o", 100, 1, 50, 7, "new"]], 0, []], [], [], []]],
     ["an entry", [[9, 1, 3, 300, 1, [], [], 0, []], [[1, "k", 1, new Uint8Array(0), "", 1, 1, 5, [4], "new"]], [], []]],
     ["a record", [[9, 1, 3, 300, 1, [], [], 0, []], [], [[1, "k", "i", "f", [13], 2, 3, 1, true, "new"]], []]],
   ])("are refused if a newer release added a field of %s", (_what, wire) => {

@@ -150,20 +150,22 @@ const LARGEST_RECORD: IdempotencyRecord = {
 };
 
 describe("a part of a snapshot that ends with the largest row is accepted by receivers:", () => {
+  // A count above 2³² takes four more bytes. An object of 10 GB has room for two such namespaces, and this allows 100.
+  const countOf = (at: number) => (at < 100 ? 2 ** 50 : 2 ** 32 - 1);
   const usage = Array.from({ length: NAMESPACES_MAX }, (_, at) => ({
     namespace: String(at).padStart(64, "n"),
-    keys: 2 ** 40,
-    bytes: 2 ** 50,
-    pinnedBytes: 2 ** 50,
-    evictableBytes: 2 ** 50,
-    evictableKeys: 2 ** 40,
-    // No budget has room for more in each namespace.
-    recordBytes: 2 ** 32 - 1,
+    keys: countOf(at),
+    bytes: countOf(at),
+    pinnedBytes: countOf(at),
+    evictableBytes: countOf(at),
+    evictableKeys: countOf(at),
+    recordBytes: countOf(at),
+    recordHours: 2 ** 50,
     owner: "o".repeat(OWNER_CHARS_MAX),
   }));
   const expiries = new Array(4).fill([2 ** 42, 2 ** 50]);
   const queue = { namespace: NAMESPACE, group: 15, end: 2 ** 50, forgotten: 2 ** 50, expiries };
-  const outcomes = new Array(OUTCOME_QUEUES_MAX + OUTCOME_GROUPS).fill(queue);
+  const outcomes = new Array(OUTCOME_QUEUES_MAX + 2 * OUTCOME_GROUPS).fill(queue);
   const changes = new Array(CHANGE_CELLS).fill(2 ** 39);
   const state: StoreState = { ...EMPTY_STORE_STATE, revision: 2 ** 52, clockMs: 2 ** 42, usage, changes, outcomes };
 
