@@ -54,8 +54,8 @@ export function latestSummary({ core, store }: StatusDeps): StoreSummary | undef
   return intactOrUndefined(() => {
     const [fork, entries] = [store.fork(), logTail(core, UNAPPLIED_ENTRIES_MAX)];
     for (const { kind, data } of entries ?? []) if (kind === "batch") fork.apply(decodeBatch(data));
-    const { clockMs, compaction, importRevision, usage } = fork;
-    const latest = entries && { clockMs, compaction, importRevision, usage };
+    const { clockMs, compaction, deadRows, importRevision, passPace, usage } = fork;
+    const latest = entries && { clockMs, compaction, deadRows, importRevision, passPace, usage };
     tailStores.set(store, { tail, latest });
     return latest;
   });

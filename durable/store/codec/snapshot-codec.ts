@@ -14,6 +14,7 @@ import type {
 import { count, type Field, listOf, malformed, optional, Row, row, string } from "../schema/fields.ts";
 import { decodeFrame, encodeFrame, MalformedBytesError } from "../schema/framing.ts";
 import { ENTRY, ENTRY_HEAD, IDEMPOTENCY_RECORD, METADATA_RECORD } from "./entry-codec.ts";
+import { DEAD_ROWS, PASS_PACE } from "./pass-layout.ts";
 
 /** Version of the format: the first byte of every chunk. */
 export const SNAPSHOT_CODEC_VERSION = 1;
@@ -92,6 +93,8 @@ const CHUNK = new Row<SnapshotChunk>({
     forgottenPurge: count(),
     changes: numbers,
     compaction: optional(COMPACTION),
+    deadRows: optional(DEAD_ROWS),
+    passPace: optional(PASS_PACE),
   }),
   entries: listOf(ENTRY),
   idempotency: listOf(IDEMPOTENCY_RECORD),

@@ -2,6 +2,7 @@
 
 import { isRecordKey, parsePartKey } from "../../../common/keys/keyspace.ts";
 import { RECLAIM_ROWS_MAX } from "../../../common/keys/limits.ts";
+import { DEAD_ROWS, PASS_PACE } from "../codec/pass-layout.ts";
 import type { StoredRow } from "../model/entry.ts";
 import type { Outcome } from "../model/outcomes.ts";
 import { count, flag, listOf, optional, row, string, variant } from "../schema/fields.ts";
@@ -25,6 +26,12 @@ export const RECLAIM = variant("reclaim", {
   softens: flag,
 });
 export type ReclaimMutation = InternalMutation<typeof RECLAIM>;
+
+/**
+ * Stores what a whole pass has left behind, for later leaders. It replaces the store's notes, so a leader proposes it only
+ * while no other entry is in flight.
+ */
+export const RECORD_PASS = variant("record_pass", { deadRows: DEAD_ROWS, pace: PASS_PACE });
 
 /** Drops idempotency records until at most `bytesMax` are left in `namespace`, or without one in the whole shard. */
 export const FORGET_OUTCOMES = variant("forget_outcomes", { bytesMax: count(), namespace: optional(string) });

@@ -42,6 +42,7 @@ const KINDS = {
   24: "forget_outcomes",
   25: "raise_revision",
   26: "compact",
+  27: "record_pass",
 } as const;
 type NumberedKind = (typeof KINDS)[keyof typeof KINDS];
 

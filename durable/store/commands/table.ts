@@ -7,7 +7,7 @@ import { Union } from "../schema/fields.ts";
 import { hasConditions, type InternalMutation, type MutationOf } from "./command.ts";
 import { COMPACT } from "./compact.ts";
 import { FORGET_PURGES, PURGE, RAISE_REVISION } from "./purge.ts";
-import { FORGET_OUTCOMES, RECLAIM } from "./reclaim.ts";
+import { FORGET_OUTCOMES, RECLAIM, RECORD_PASS } from "./reclaim.ts";
 import { byKind, numbered, OPERATIONS, STANDALONE_COMMANDS } from "./registry.ts";
 import { SLOT_MUTATIONS } from "./slot-mutation.ts";
 import { transaction } from "./transaction.ts";
@@ -19,6 +19,7 @@ const INTERNAL = [
   FORGET_PURGES,
   RAISE_REVISION,
   RECLAIM,
+  RECORD_PASS,
   FORGET_OUTCOMES,
   COMPACT,
   ...SLOT_MUTATIONS,

@@ -29,6 +29,7 @@ const SLOT_KEYS = ["a", "user:7", "{user:7}/cart", "{}a", "é 😀", "k".repeat(
 const SINCE_FORMAT_6 = [
   ...["purge", "delete", "touch"].flatMap((kind) => [`${kind} with barrier`, `${kind} with sparesKept`]),
   ...["put with hasExactTags", "tombstone of a spelling", "tombstone with sparesKept"],
+  "mutation record_pass",
 ];
 
 /** A follower may lack the last entries. One of these two replicas is in every majority, so it has the whole log. */
@@ -73,7 +74,9 @@ describe.each(sets)("the checked-in cluster of format %s", (set) => {
   test("has every kind of log entry, mutation and metadata record", () => {
     const all = [
       ...["noop", "batch", "config"].map((kind) => `entry ${kind}`),
-      ...MUTATION.names.filter((kind) => set !== "4" || kind !== "compact").map((kind) => `mutation ${kind}`),
+      ...MUTATION.names
+        .filter((kind) => (set !== "4" || kind !== "compact") && kind !== "record_pass")
+        .map((kind) => `mutation ${kind}`),
       ...METADATA_RECORD.names.map((kind) => `record ${kind}`),
       ...(hasFormat4 ? [] : ["evictable put", "evictable stage", "end user's put"]),
       ...(Number.parseInt(set, 10) < 6 ? [] : SINCE_FORMAT_6),

@@ -14,7 +14,7 @@ const FRAME_BYTES_MAX = 16;
 
 /** Whether the mutation was in the write queue. The collector proposes its own entries, with limits of their own. */
 function isQueued({ kind }: Mutation): boolean {
-  return kind !== "reclaim" && kind !== "forget_purges" && kind !== "forget_outcomes";
+  return kind !== "reclaim" && kind !== "forget_purges" && kind !== "forget_outcomes" && kind !== "record_pass";
 }
 
 /** Whether the mutation is the empty part with which the collector marks an orphan (orphans.ts). */

@@ -265,6 +265,7 @@ export class StoreModel {
       case "forget":
         return this.#transactions.apply(mutation);
       case "compact":
+      case "record_pass":
         return { kind: "reclaimed", rows: 0 };
       case "bootstrap_slots":
       case "move":
