@@ -111,7 +111,15 @@ export function assembleReplica(
       const { barrier, commits, leadership, limits } = parts;
       return barrier.waiting + leadership.waiting > 0 || commits.isBusy || limits.isBusy;
     },
-    dueMs: () => Math.min(parts.locks.nextDeadlineMs, parts.collector.dueMs, parts.compaction.dueMs),
+    dueMs: () => {
+      const { collector, compaction, locks } = parts;
+      const nowMs = timers.now();
+      return Math.min(
+        locks.nextDeadlineMs,
+        collector.nextTurnMs(nowMs, compaction.isCollecting(nowMs)),
+        compaction.dueMs,
+      );
+    },
     limitReached: (limit) => {
       parts.commits.limitReached(limit);
       // A sole member has dropped its unstored entries, so the rate-limit allowances that they opened are void.
@@ -209,7 +217,7 @@ function createParts(services: AllServices) {
     target: new MoveTarget(paths),
     collector,
     compaction: new PeriodicCompaction({ ...services, checkpoints, removals, standby, waker }),
-    demand: ports.autopilot && new DemandReporter(services, ports.autopilot, collector),
+    demand: ports.autopilot && new DemandReporter(services, ports.autopilot),
     requestTimer: new RequestTimer(services),
   };
 }

@@ -4,7 +4,7 @@
 
 import { setTimeout } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
-import { SLICE_INTERVAL_MS } from "../../durable/shard/maintenance/garbage-collector.ts";
+import { SLICE_INTERVAL_MS } from "../../durable/shard/admission/pass-schedule.ts";
 import type { CompactionStep } from "../../durable/wire/compaction-protocol.ts";
 import type { ReplicaStatus } from "../../durable/wire/protocol.ts";
 import { EFFORT } from "../support/effort.ts";

@@ -15,8 +15,16 @@ export class SlotSizes {
   #counted: Map<number, number> | undefined;
   /** Bytes by slot, as counted so far by the pass that is under way. */
   #counting: Map<number, number> | undefined;
+  #isRecountWanted = false;
+
   /** Whether a decision rests on the result, so that passes should keep it fresh. */
-  isRecountWanted = false;
+  get isRecountWanted(): boolean {
+    return this.#isRecountWanted;
+  }
+
+  wantRecount(): void {
+    this.#isRecountWanted = true;
+  }
 
   /** How the kept data is spread over slots. Undefined if that is unknown, or if the shard has no such data. */
   get spread(): SlotSpread | undefined {
@@ -36,7 +44,7 @@ export class SlotSizes {
 
   passStarted(): void {
     this.#counting = new Map();
-    this.isRecountWanted = false;
+    this.#isRecountWanted = false;
   }
 
   noteRow(slot: number, bytes: number): void {

@@ -13,10 +13,10 @@ import {
 import type { ShardHeader } from "../../wire/protocol.ts";
 import { LastingNeed } from "../admission/lasting-need.ts";
 import { LoadMeter } from "../admission/load-meter.ts";
+import type { PassReport } from "../admission/pass-schedule.ts";
 import type { AutopilotPort } from "../host/ports.ts";
 import type { Options, Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
-import type { GarbageCollector } from "./garbage-collector.ts";
 
 /** A need that has risen by this factor is reported without waiting for `reportEveryMs`. */
 const RISE_FACTOR = 1.25;
@@ -26,30 +26,29 @@ const RETRY_WINDOWS = 5;
 const SIZE_CHECK_INTERVAL_MS = 250;
 /** How long a replica counts as overloaded after the last sign of it. */
 const OVERLOAD_MEMORY_MS = 60_000;
-/** A shard that uses more than this share of a limit removes the rows of moved slots at once. */
-const PROMPT_COLLECTION_SHARE = 0.1;
 
-type DemandReporterDeps = Options<"shard"> & Ports<"ownership" | "timers"> & Services<"core" | "admission">;
+type DemandReporterDeps = Options<"shard"> &
+  Ports<"ownership" | "timers"> &
+  Services<"core" | "store" | "admission" | "passes">;
 
 export class DemandReporter {
   readonly #deps: DemandReporterDeps;
   readonly #autopilot: AutopilotPort;
-  readonly #collector: Pick<GarbageCollector, "confirmSize" | "isCheckingSize" | "mayHoldMovedRows">;
   readonly #lasting: LastingNeed;
   #meter: LoadMeter | undefined;
   #overloadedAt = Number.NEGATIVE_INFINITY;
-  #hasGivenSlots = false;
-  /** Whether the pass that confirms the size was running at the last check. */
-  #awaitsPass = false;
+  /** The last pass before the counters began to call for a split. Only a later one can confirm the size. */
+  #outdatedReport: PassReport | undefined;
+  /** The last pass at the last check of the size. */
+  #checkedReport: PassReport | undefined;
   #sizeCheckedAt = Number.NEGATIVE_INFINITY;
   #last: (Need & { readonly lasted: number; readonly reportedAt: number }) | undefined;
   /** When the next report may be sent. */
   #nextAt = Number.NEGATIVE_INFINITY;
 
-  constructor(deps: DemandReporterDeps, autopilot: AutopilotPort, collector: GarbageCollector) {
+  constructor(deps: DemandReporterDeps, autopilot: AutopilotPort) {
     this.#deps = deps;
     this.#autopilot = autopilot;
-    this.#collector = collector;
     this.#lasting = new LastingNeed(autopilot.thresholds);
   }
 
@@ -81,50 +80,42 @@ export class DemandReporter {
   }
 
   turnEnded(now: number): void {
-    const { admission, core, options, ports } = this.#deps;
+    const { admission, core, options, passes, ports, store } = this.#deps;
     if (core.status.role !== "leader") return;
+    // The turn in which the awaited pass ends may be the last one of a quiet shard.
+    if (Math.abs(now - this.#sizeCheckedAt) < SIZE_CHECK_INTERVAL_MS && passes.report === this.#checkedReport) return;
+    this.#sizeCheckedAt = now;
+    this.#checkedReport = passes.report;
+    const isSplitAwaited = admission.takeSplitAwaited();
+    const { thresholds } = this.#autopilot;
+    const counted = admission.size;
+    const isLarge = counted.share > thresholds.growStorageShare;
     // Reports the size only once the rows of moved slots are collected, because they count towards it until then.
     // Otherwise those rows, or the refusals that they cause, could trigger another split right after the last one.
-    const isExact = !this.#collector.mayHoldMovedRows;
-    admission.isSplitAwaited &&= isExact;
-    this.#hasGivenSlots = !isExact && (this.#hasGivenSlots || admission.isGivingSlots);
-    // The turn in which the awaited pass ends may be the last one of a quiet shard.
-    const hasPassEnded = this.#awaitsPass && !this.#collector.isCheckingSize;
-    if (Math.abs(now - this.#sizeCheckedAt) < SIZE_CHECK_INTERVAL_MS && !hasPassEnded) return;
-    this.#sizeCheckedAt = now;
-    if (this.#hasGivenSlots && !admission.isGivingSlots) this.#collectMovedRows();
-    const { isSplitAwaited } = admission;
-    admission.isSplitAwaited = false;
-    const { growStorageShare } = this.#autopilot.thresholds;
-    const counted = admission.size;
-    const isLarge = counted.share > growStorageShare;
+    const isExact = !store.deadRows.hasMoved;
     // A shard that cannot be split saves itself the pass, because its report only goes into the log of decisions.
     const mustConfirm = isLarge && isExact && admission.maySplit && !admission.isGivingSlots;
-    const isConfirmed = this.#collector.confirmSize(mustConfirm ? growStorageShare * admission.budgetBytes : undefined);
-    this.#awaitsPass = this.#collector.isCheckingSize;
+    if (!mustConfirm) this.#outdatedReport = passes.report;
     // Anonymous namespaces and idempotency records can fill a shard whose kept data is not large.
-    if (mustConfirm ? !isConfirmed : !isLarge && !isSplitAwaited) return;
+    if (!isExact || (mustConfirm ? !this.#confirmsSize(now) : !isLarge && !isSplitAwaited)) return;
     const size = isLarge ? counted : { ...counted, share: 1 };
+    if (size.largestSlot === undefined || !isDivisible(size, thresholds)) passes.slotSizes.wantRecount();
     const { shard } = options;
-    if (!isExact) {
-      // Asks for no garbage collection while slots are still leaving. Each attempt at a move would cause another pass,
-      // and keep the group awake for a target that does not answer.
-      if (!admission.isGivingSlots && (admission.maySplit || admission.hasMovedSlots)) admission.awaitPass();
-      return;
-    }
-    admission.slotSizes.isRecountWanted ||= !isDivisible(size, this.#autopilot.thresholds);
     this.#maybeReport({ kind: "size", shard, slots: ports.ownership.slotsOf(shard), ...size }, now);
   }
 
   /**
-   * Asks for a pass that removes the rows of moved slots. An idle shard would otherwise keep them, so they would count
-   * in two shards and prevent the cluster from shrinking again.
+   * Whether a pass has found enough kept data alive for a split, since the counters began to say so. Otherwise asks for one.
+   * Expired, purged and replaced rows count until they are removed, and must not make the cluster grow.
    */
-  #collectMovedRows(): void {
-    const { admission } = this.#deps;
-    const { keptBytes, budgetBytes, namespaces } = admission.storageUsage();
-    const shares = [keptBytes / budgetBytes, ...namespaces.map(({ quotaShare }) => quotaShare)];
-    if (shares.some((share) => share > PROMPT_COLLECTION_SHARE)) admission.awaitPass();
+  #confirmsSize(now: number): boolean {
+    const { admission, passes } = this.#deps;
+    const { report } = passes;
+    const isNew =
+      report !== undefined && report !== this.#outdatedReport && passes.requestedMs("split_waits") === undefined;
+    if (isNew && report.keptBytes > this.#autopilot.thresholds.growStorageShare * admission.budgetBytes) return true;
+    passes.requestSize(now);
+    return false;
   }
 
   #maybeReport(demand: Demand, now: number): void {

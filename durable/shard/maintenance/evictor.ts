@@ -9,29 +9,38 @@ import type { Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
 import type { Orphans } from "./orphans.ts";
 
-type EvictorDeps = Ports<"evictionStarted"> & Services<"store" | "admission" | "eviction" | "locks">;
+type EvictorDeps = Ports<"evictionStarted"> & Services<"store" | "admission" | "eviction" | "locks" | "passes">;
 
 export class Evictor {
   readonly #deps: EvictorDeps;
   readonly #orphans: Orphans;
   /** The limits for which this instance has reported eviction. A full cache evicts all the time, so once is enough. */
   readonly #reportedLimits = new Set<string>();
-  /** The namespaces above their quota, and ALL_NAMESPACES if the shard is above its budget. */
-  overLimit: readonly string[] = [];
+  #overLimit: readonly string[] = [];
 
   constructor(deps: EvictorDeps, orphans: Orphans) {
     this.#deps = deps;
     this.#orphans = orphans;
   }
 
+  /** The namespaces above their quota, and ALL_NAMESPACES if the shard is above its budget. */
+  get overLimit(): readonly string[] {
+    return this.#overLimit;
+  }
+
   get isEvicting(): boolean {
     return this.overLimit.length > 0;
+  }
+
+  leadershipChanged(): void {
+    this.#overLimit = [];
   }
 
   /** Brings `overLimit` up to date. */
   checkLimits(): void {
     const namespaces = this.#excesses().map(({ namespace }) => namespace);
-    this.overLimit = this.#excessBytes() > 0 && this.#mayFreeSpace ? [ALL_NAMESPACES, ...namespaces] : namespaces;
+    const isOverBudget = this.#excessBytes() > 0 && this.#deps.admission.kept.evictableBytes > 0;
+    this.#overLimit = isOverBudget ? [ALL_NAMESPACES, ...namespaces] : namespaces;
   }
 
   /** Chooses the rows of a slice that must go. */
@@ -62,21 +71,16 @@ export class Evictor {
       for (const row of eviction.victims(rows, { revision, keys }, bytes, order)) chosen.add(row);
     }
     for (const row of chosen) this.#orphans.evicted(row);
+    if (chosen.size > 0) this.#report();
     return [...chosen];
   }
 
   /** Reports that eviction has begun, once for each limit. */
-  report(): void {
+  #report(): void {
     for (const limit of this.overLimit) {
       if (!this.#reportedLimits.has(limit)) this.#deps.ports.evictionStarted?.(limit);
       this.#reportedLimits.add(limit);
     }
-  }
-
-  /** Whether the counters leave a chance that a pass finds values that may be evicted, have expired or were purged. */
-  get #mayFreeSpace(): boolean {
-    const { admission, store } = this.#deps;
-    return store.usage.expiring + store.shardMetadata.purges > 0 || admission.kept.evictableBytes > 0;
   }
 
   /**
@@ -84,7 +88,7 @@ export class Evictor {
    * still finish them. Otherwise too much would be evicted.
    */
   #excessBytes(): number {
-    return Math.max(0, this.#deps.admission.excessBytes(this.isEvicting) - this.#orphans.bytes);
+    return Math.max(0, this.#deps.admission.excessBytes(this.isEvicting) - this.#deps.passes.orphans.all.total);
   }
 
   /**
@@ -92,8 +96,8 @@ export class Evictor {
    * write needs space: they may be the first parts of its own upload.
    */
   #excesses(): readonly Excess[] {
-    const { admission } = this.#deps;
-    const removedIn = (name: string) => (admission.occupancy.isQuotaAwaited(name) ? 0 : this.#orphans.bytesIn(name));
+    const { admission, passes } = this.#deps;
+    const removedIn = (name: string) => (admission.occupancy.isQuotaAwaited(name) ? 0 : passes.orphans.all.of(name));
     return admission.occupancy
       .excesses(this.isEvicting)
       .map(({ namespace, bytes }) => ({ namespace, bytes: bytes - removedIn(namespace) }))

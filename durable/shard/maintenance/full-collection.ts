@@ -1,5 +1,5 @@
-// The garbage collection of a periodic compaction (durable/COMPACTION.md). The leader scans all rows in the slices of
-// the ordinary collector, and removes every dead row and every purge that no live row needs. Platform-free.
+// The garbage collection of a periodic compaction (durable/COMPACTION.md). The leader makes a pass over all rows
+// (pass.ts), and removes every dead row and every purge that no live row needs. Platform-free.
 //
 //   propose `begin` ──▶ slices, each after the last removal is applied ──▶ propose `forget_purges` and `end`
 //
@@ -9,20 +9,19 @@
 import { parsePartKey } from "../../../common/keys/keyspace.ts";
 import { DEFAULT_TREE_LIMITS } from "../../persistence/lsm/tree.ts";
 import type { Mutation } from "../../store/command.ts";
-import { EvictionScan } from "../../store/eviction/eviction-scan.ts";
 import type { EntryHead } from "../../store/model/entry.ts";
-import { exists } from "../../store/model/lifetime.ts";
-import { revisionOf } from "../../store/state/slots.ts";
+import { OrphanList } from "../admission/orphan-list.ts";
+import { SLICE_INTERVAL_MS } from "../admission/pass-schedule.ts";
 import type { Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
 import type { StandbySync } from "../standby/standby-sync.ts";
 import { CHANGE_BYTES, WRITES_PER_CHANGE } from "./checkpoints.ts";
-import { SLICE_INTERVAL_MS, SLICE_ROWS } from "./garbage-collector.ts";
-import { Orphans } from "./orphans.ts";
+import { Orphans, type PartVerdict } from "./orphans.ts";
+import { Pass, SLICE_ROWS } from "./pass.ts";
 import { nameOf, type Removals, type RowName } from "./removals.ts";
 
-export type FullCollectionDeps = Ports<"storage"> &
-  Services<"core" | "store" | "telemetry" | "admission" | "fills"> & {
+export type FullCollectionDeps = Ports<"storage" | "timers"> &
+  Services<"core" | "store" | "telemetry" | "admission" | "fills" | "passes"> & {
     readonly standby: Pick<StandbySync, "noteWrite" | "syncSoon">;
   };
 
@@ -30,16 +29,13 @@ export class FullCollection {
   readonly #deps: FullCollectionDeps;
   readonly #removals: Removals;
   readonly #orphans: Orphans;
-  readonly #scan: EvictionScan;
-  readonly #startRevision: number;
-  /** Purges up to this revision can be forgotten, except for `#neededPurges`. */
-  #forgetUpTo: number;
-  /** The soft purges that make a live row stale, by their revisions. */
+  readonly #pass: Pass;
+  /** The soft purges that make a live row stale, by their revisions. They are not forgotten. */
   readonly #neededPurges = new Set<number>();
   /** Dead rows whose removal waits for more, so that scattered ones share a log entry. */
   readonly #dead: RowName[] = [];
+  /** The earliest expiry of a row that stays. */
   #expiryMs = Number.POSITIVE_INFINITY;
-  #hasLeftovers = false;
   #rowsLeft: number;
   #isEnded = false;
   /** When the next slice is due. */
@@ -49,10 +45,9 @@ export class FullCollection {
   constructor(deps: FullCollectionDeps, removals: Removals, rowsMax: number) {
     this.#deps = deps;
     this.#removals = removals;
-    this.#orphans = new Orphans(deps);
-    this.#scan = new EvictionScan(deps.store, deps.ports.storage);
-    this.#startRevision = deps.store.revision;
-    this.#forgetUpTo = deps.store.revision;
+    this.#orphans = new Orphans(deps, new OrphanList());
+    const judgePart = (row: EntryHead, clockMs: number): PartVerdict => this.#judgePart(row, clockMs);
+    this.#pass = new Pass(deps, { name: "compaction", judgePart, isHurried: () => false });
     this.#rowsLeft = rowsMax;
   }
 
@@ -64,66 +59,51 @@ export class FullCollection {
   /** Checks the next rows, and proposes at most one entry. The core must accept a proposal. */
   slice(nowMs: number): void {
     this.nextMs = nowMs + SLICE_INTERVAL_MS;
+    const { shardMetadata } = this.#deps.store;
     const clockMs = this.#removals.clockMs(nowMs);
-    const rows = this.#dead.length < SLICE_ROWS ? this.#scan.next(SLICE_ROWS) : [];
-    if (rows === undefined) {
+    const slice = this.#dead.length < SLICE_ROWS ? this.#pass.next(clockMs) : { dead: [], staying: [] };
+    if (slice === undefined) {
       this.#end(nowMs, clockMs);
       return;
     }
-    this.#dead.push(...rows.flatMap((row) => this.#garbageOf(row, clockMs)).map(nameOf));
+    for (const row of slice.staying) {
+      if (shardMetadata.survivor(row) !== row)
+        for (const one of shardMetadata.softPurgesOf(row)) this.#neededPurges.add(one);
+      this.#expiryMs = Math.min(this.#expiryMs, row.expiresMs ?? this.#expiryMs);
+    }
+    this.#dead.push(...slice.dead.map(nameOf));
     const markers = this.#orphans.takeMarkers();
     if (markers.length > 0 || this.#dead.length >= SLICE_ROWS) this.#propose(markers, nowMs);
   }
 
-  /** Returns the rows to remove because of this row, and notes what it needs if it stays. */
-  #garbageOf(row: EntryHead, clockMs: number): readonly EntryHead[] {
-    const { shardMetadata } = this.#deps.store;
-    const { slots } = shardMetadata;
-    // An import that has begun meanwhile is newer than all purges that this collection forgets.
-    if (slots.isArriving(row.slot) && slots.isCurrentRow(row)) return [];
-    if (!slots.owns(row.slot)) return [row];
-    const survivor = shardMetadata.survivor(row);
-    if (survivor === undefined || !exists(row, clockMs)) {
-      if (!this.#orphans.needsOwner(row, clockMs)) return [row];
-      if (survivor !== row) this.#forgetUpTo = Math.min(this.#forgetUpTo, revisionOf(row));
-      this.#hasLeftovers = true;
-      return [];
-    }
-    const part = parsePartKey(row.key);
-    if (part !== undefined) return this.#garbageOfPart(row, part.upload, clockMs);
-    if (survivor !== row) for (const revision of shardMetadata.softPurgesOf(row)) this.#neededPurges.add(revision);
-    this.#expiryMs = Math.min(this.#expiryMs, row.expiresMs ?? this.#expiryMs);
-    return [];
-  }
-
-  #garbageOfPart(row: EntryHead, upload: string, clockMs: number): readonly EntryHead[] {
+  #judgePart(row: EntryHead, clockMs: number): PartVerdict {
+    const { admission, passes, ports } = this.#deps;
     // Leaves the parts to the ordinary collector while writes find no space. It knows better when their values ended,
     // and it is removing them now.
-    if (this.#deps.admission.hasRefusedForSpace) {
-      this.#hasLeftovers = true;
-      return [];
-    }
+    if (passes.isRefusing(ports.timers.now())) return "waiting";
     // An open upload may still break off, and `begin` has reset the count of its parts.
-    if (this.#deps.admission.uploads.has(upload)) this.#expiryMs = Math.min(this.#expiryMs, clockMs);
-    return this.#orphans.expiredWithTwin(row, clockMs);
+    if (admission.uploads.has(parsePartKey(row.key)?.upload ?? "")) this.#expiryMs = Math.min(this.#expiryMs, clockMs);
+    return this.#orphans.judgeWithTwin(row, clockMs);
   }
 
   #end(nowMs: number, clockMs: number): void {
-    const { core, fills, store } = this.#deps;
+    const { core, passes, store } = this.#deps;
     const { shardMetadata } = store;
-    // A value is refused if it was loaded before the newest forgotten purge. So purges are kept while an older fill
-    // lease is valid.
-    const revision = Math.min(this.#forgetUpTo, fills.oldestRevision(clockMs));
-    const keepsPurges = shardMetadata.purges > 0 && revision < this.#startRevision;
+    const pass = this.#pass;
+    const revision = pass.forgettable(clockMs);
+    const keepsPurges = shardMetadata.purges > 0 && revision < pass.revision;
     const end = {
       kind: "compact",
       step: "end",
       index: core.status.lastIndex + 1,
       expiryMs: Number.isFinite(this.#expiryMs) ? this.#expiryMs : undefined,
-      hasLeftovers: this.#hasLeftovers || keepsPurges || this.#orphans.bytes > 0 || undefined,
+      hasLeftovers: pass.hasLeftovers || keepsPurges || undefined,
     } as const;
     const forget = { kind: "forget_purges", revision, except: [...this.#neededPurges] } as const;
-    this.#propose(shardMetadata.purges > 0 ? [forget, end] : [end], nowMs);
+    const record = { kind: "record_pass", deadRows: pass.deadRows.state, pace: passes.pace } as const;
+    // A write in flight could outdate the record.
+    const last = this.#removals.isAllApplied ? [record, end] : [end];
+    this.#propose(shardMetadata.purges > 0 ? [forget, ...last] : last, nowMs);
     this.#isEnded = true;
     // Wakes the group, because a quiescent leader sends an entry only to a majority.
     core.wake(nowMs);

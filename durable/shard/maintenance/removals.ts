@@ -18,12 +18,30 @@ export class Removals {
   readonly #deps: RemovalsDeps;
   readonly #onProposed: (index: number, term: number, batch: Batch) => void;
   readonly #held = new Map<string, RowName>();
-  /** Log index of the last proposal in this leadership. */
-  proposedIndex = 0;
+  #proposedIndex = 0;
 
   constructor(deps: RemovalsDeps, onProposed: (index: number, term: number, batch: Batch) => void) {
     this.#deps = deps;
     this.#onProposed = onProposed;
+  }
+
+  /** Log index of the last proposal in this leadership. */
+  get proposedIndex(): number {
+    return this.#proposedIndex;
+  }
+
+  get isHolding(): boolean {
+    return this.#held.size > 0;
+  }
+
+  /** Whether no entry is in flight, so that the next proposal is applied to the present state. */
+  get isAllApplied(): boolean {
+    const { appliedIndex, lastIndex } = this.#deps.core.status;
+    return appliedIndex === lastIndex;
+  }
+
+  leadershipChanged(): void {
+    this.#proposedIndex = 0;
   }
 
   /**
@@ -33,8 +51,8 @@ export class Removals {
    * its stamp, and comes next in the log.
    */
   clockMs(nowMs: number): number {
-    const { core, store } = this.#deps;
-    return core.status.appliedIndex === core.status.lastIndex ? Math.max(nowMs, store.clockMs) : store.clockMs;
+    const { store } = this.#deps;
+    return this.isAllApplied ? Math.max(nowMs, store.clockMs) : store.clockMs;
   }
 
   /** Holds back the removal of expired rows, if the group is quiescent and they are few. */
@@ -60,7 +78,7 @@ export class Removals {
     const batch: Batch = { stampMs: Math.max(nowMs, store.clockMs), mutations: readable };
     const proposal = core.propose("batch", encodeBatch(batch), nowMs, { isClients: false });
     invariant(proposal !== undefined, "the core accepts a proposal while it can propose");
-    this.proposedIndex = proposal.index;
+    this.#proposedIndex = proposal.index;
     this.#onProposed(proposal.index, proposal.term, batch);
   }
 }

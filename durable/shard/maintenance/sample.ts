@@ -4,9 +4,10 @@
 
 import { SLOT_COUNT } from "../../../routing/slots.ts";
 import type { EntryHead } from "../../store/model/entry.ts";
-import { exists } from "../../store/model/lifetime.ts";
 import type { Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
+import { keepsOwner } from "./orphans.ts";
+import { stateOfRow } from "./pass.ts";
 
 /** Number of rows in a sample. */
 const SAMPLE_ROWS = 128;
@@ -24,8 +25,8 @@ const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2;
 type SampleDeps = Ports<"storage"> & Services<"core" | "store">;
 
 /** Whether a sample could find dead rows, and costs little in this turn. */
-export function isSampleDue({ core, store }: SampleDeps): boolean {
-  if (!core.status.quiescent || store.usage.expiring + store.shardMetadata.purges === 0) return false;
+export function isSampleDue({ core, store }: SampleDeps, nowMs: number): boolean {
+  if (!core.status.quiescent || !store.deadRows.mayExist(nowMs)) return false;
   // A sample is cheap in the turn of a write, because the removals share the write's log row and call.
   return core.status.stableIndex < core.status.lastIndex || core.status.term % SAMPLE_EVERY_TERMS === 0;
 }
@@ -39,8 +40,8 @@ export function deadOfSample({ core, ports, store }: SampleDeps, clockMs: number
   const left = SAMPLE_ROWS - later.length;
   const earlier = left === 0 ? [] : ports.storage.headsAfter({ slot: -1, key: "" }, left);
   return [...later, ...earlier.filter((row) => row.slot < slot)].filter((row) => {
-    // Skips rows that have a newer form in memory, and rows of a moving slot, which belong to the move.
-    if (store.isUnwritten(row.key) || shardMetadata.slots.refusal(row.slot) !== undefined) return false;
-    return !exists(row, clockMs) || shardMetadata.survivor(row) === undefined;
+    // Skips rows that have a newer form in memory.
+    if (store.isUnwritten(row.key)) return false;
+    return stateOfRow(shardMetadata, row, clockMs) === "ended" && !keepsOwner(shardMetadata, row, clockMs);
   });
 }

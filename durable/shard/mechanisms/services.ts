@@ -8,6 +8,7 @@ import type { Store } from "../../store/store.ts";
 import { HitCounter } from "../../wire/hit-counts.ts";
 import { Admission } from "../admission/admission.ts";
 import { HOT_KEY_PER_SECOND, HotKeys } from "../admission/hot-keys.ts";
+import { PassSchedule } from "../admission/pass-schedule.ts";
 import type { Driver } from "../driver/driver.ts";
 import type { ShardReplicaOptions, ShardReplicaPorts } from "../host/replica-options.ts";
 import { ReplicaTelemetry } from "../telemetry/replica-telemetry.ts";
@@ -34,6 +35,7 @@ export function createServices(options: ShardReplicaOptions, ports: ShardReplica
   // of a seeded simulation.
   const seed = hash32(`${options.name} ${ports.timers.now()}`);
   const eviction = new EvictionPolicy(seed);
+  const passes = new PassSchedule(store);
   // Starts a turn, because garbage collection runs only at the end of turns, and a quiescent leader has none.
   const onShortage = (isUrgent: boolean): void => {
     if (core.status.quiescent || isUrgent) driver.turn((nowMs) => core.noteActivity(nowMs));
@@ -45,7 +47,8 @@ export function createServices(options: ShardReplicaOptions, ports: ShardReplica
     guard: new RequestGuard({ ...base, leadership }),
     damage: new DamageGuard(base),
     clock: new ShardClock(base),
-    admission: new Admission({ options, ports, core, store, eviction, onShortage }),
+    passes,
+    admission: new Admission({ options, ports, core, store, eviction, passes, onShortage }),
     locks: new LockQueue(base),
     expiry: new ExpiryGuard(base),
     purgeBarriers,

@@ -16,13 +16,13 @@ const CHECK_INTERVAL_MS = 25;
 export const EVICTION_WAITERS_MAX = 16;
 const WAITING_BYTES_MAX = 2 * VALUE_BYTES_MAX;
 /**
- * Replaces EVICTION_WAITERS_MAX while a woken leader collects garbage (collection-wait.ts). Refusing the burst of
+ * Replaces EVICTION_WAITERS_MAX while a woken leader collects garbage (pass-schedule.ts). Refusing the burst of
  * writes that woke it could use up the client's retry budget, and the client would never learn whether the shard is
  * full.
  */
 const COLLECTION_WAITERS_MAX = 1_024;
 
-type EvictionWaitDeps = Ports<"timers"> & Services<"core" | "driver" | "admission">;
+type EvictionWaitDeps = Ports<"timers"> & Services<"core" | "driver" | "admission" | "passes">;
 
 export class EvictionWait {
   readonly #deps: EvictionWaitDeps;
@@ -47,13 +47,13 @@ export class EvictionWait {
    */
   async wait(mutations: readonly KeyMutation[], bytes: number, deadlineMs: number): Promise<boolean> {
     const isOver = await this.#wait(mutations, bytes, deadlineMs);
-    if (!isOver) this.#deps.admission.collection.noteSentAway();
+    if (!isOver) this.#deps.passes.noteSentAway();
     return isOver;
   }
 
   async #wait(mutations: readonly KeyMutation[], bytes: number, deadlineMs: number): Promise<boolean> {
-    const { admission, core, driver, ports } = this.#deps;
-    const waitersMax = admission.collection.isWaiting ? COLLECTION_WAITERS_MAX : EVICTION_WAITERS_MAX;
+    const { admission, core, driver, passes, ports } = this.#deps;
+    const waitersMax = passes.isWaiting(ports.timers.now()) ? COLLECTION_WAITERS_MAX : EVICTION_WAITERS_MAX;
     if (this.#waiting >= waitersMax || this.#bytes + bytes > WAITING_BYTES_MAX) return false;
     const endMs = Math.min(deadlineMs, ports.timers.now() + EVICTION_WAIT_MS);
     const givesTurns = this.#waiting < EVICTION_WAITERS_MAX;

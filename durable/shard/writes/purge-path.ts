@@ -78,7 +78,6 @@ export class PurgePath {
       invariant(result.status !== "moved", "a purge has no slot that could move");
       outcomes.push(result.outcome);
     }
-    this.#deps.admission.collection.notePurge();
     this.#deps.telemetry.count("purges", scopes.length);
     return this.#done(request, outcomes);
   }

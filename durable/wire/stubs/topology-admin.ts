@@ -77,7 +77,7 @@ export function tellOn(
 export function statusOn(
   env: HaloEnv,
   timers: ReplicaTimers,
-  wanted: Pick<StatusRequest, "testsWrite" | "wantsColo" | "wantsStates" | "wantsUsage"> = {},
+  wanted: Pick<StatusRequest, "recounts" | "testsWrite" | "wantsColo" | "wantsStates" | "wantsUsage"> = {},
   retry = ONCE,
 ): (replica: ReplicaView) => Promise<ReplicaStatus | undefined> {
   return (replica) => {

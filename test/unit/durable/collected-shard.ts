@@ -2,8 +2,9 @@
 // until the test applies them, so that other things can happen in between.
 
 import { Admission } from "../../../durable/shard/admission/admission.ts";
+import { PassSchedule, SLICE_INTERVAL_MS } from "../../../durable/shard/admission/pass-schedule.ts";
 import type { StorageOptions } from "../../../durable/shard/host/replica-options.ts";
-import { GarbageCollector, SLICE_INTERVAL_MS } from "../../../durable/shard/maintenance/garbage-collector.ts";
+import { GarbageCollector } from "../../../durable/shard/maintenance/garbage-collector.ts";
 import { Removals } from "../../../durable/shard/maintenance/removals.ts";
 import { BackgroundPause } from "../../../durable/shard/mechanisms/background-pause.ts";
 import { FillLeases } from "../../../durable/shard/mechanisms/fill-leases.ts";
@@ -21,6 +22,7 @@ const TURNS_MAX = 10_000;
 export class CollectedShard {
   readonly table = new CheckpointTable();
   readonly store = new Store(this.table, EMPTY_STORE_STATE);
+  readonly passes = new PassSchedule(this.store);
   readonly eviction = new EvictionPolicy(1);
   readonly background = new BackgroundPause();
   readonly admission: Admission;
@@ -67,6 +69,7 @@ export class CollectedShard {
       onShortage() {},
       damage: { readable: (mutation: Mutation) => mutation },
       eviction: this.eviction,
+      passes: this.passes,
       background: this.background,
       options: { shard: 0, storage },
       ports: {
@@ -114,6 +117,7 @@ export class CollectedShard {
   turn(): void {
     this.nowMs += SLICE_INTERVAL_MS;
     this.collector.turnEnded(this.nowMs);
+    this.collector.nextTurnMs(this.nowMs);
   }
 
   /** Applies what was proposed. */

@@ -1,13 +1,15 @@
 // CollectedShard through a whole group: all replicas apply it, the next leader continues it, and the group still sleeps.
 
 import { describe, expect, test } from "vitest";
+import { PASS_PAUSE_MS } from "../../../durable/shard/admission/pass-schedule.ts";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/host/checkpoint-limits.ts";
-import { PASS_PAUSE_MS, SLICE_ROWS } from "../../../durable/shard/maintenance/garbage-collector.ts";
+import { SLICE_ROWS } from "../../../durable/shard/maintenance/pass.ts";
 import type { WriteReply } from "../../../durable/wire/protocol.ts";
 import { range } from "./collected-shard.ts";
 import { type Host, restarted, ShardGroup, T } from "./shard-group.ts";
 
-const TTL_MS = 1_000;
+/** Longer than a write keeps the group awake. */
+const TTL_MS = PASS_PAUSE_MS;
 const ROWS = 3 * SLICE_ROWS;
 
 async function fill(group: ShardGroup, leader: Host, rows: number, options = {}): Promise<readonly WriteReply[]> {
@@ -38,7 +40,8 @@ describe("a group that is awake", () => {
     const group = new ShardGroup();
     const leader = await group.lead(0);
     await fill(group, leader, ROWS, { ttlMs: TTL_MS });
-    await sleep(group);
+    // The first checkpoint follows the first sleep, and the leader then records its notes on dead rows.
+    await sleep(group).then(() => sleep(group));
     expect(group.clock.pending).toBe(0);
     expect(keys(group)).toEqual([ROWS, ROWS, ROWS]);
     await group.clock.pass(2 * PASS_PAUSE_MS);

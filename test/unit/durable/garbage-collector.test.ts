@@ -3,14 +3,11 @@
 import { describe, expect, test } from "vitest";
 import { partKey, storedKey } from "../../../common/keys/keyspace.ts";
 import { PART_BYTES_MAX } from "../../../common/keys/limits.ts";
-import { COLLECTION_WAIT_MS } from "../../../durable/shard/admission/collection-wait.ts";
-import {
-  PASS_PAUSE_MS,
-  PURGES_PASS_PAUSE_MS,
-  SLICE_ROWS,
-  SOFTEN_BYTES_MAX,
-} from "../../../durable/shard/maintenance/garbage-collector.ts";
-import { ORPHAN_GRACE_FULL_MS, ORPHAN_GRACE_MS, ORPHANS_MAX } from "../../../durable/shard/maintenance/orphans.ts";
+import { ORPHANS_MAX } from "../../../durable/shard/admission/orphan-list.ts";
+import { COLLECTION_WAIT_MS, PASS_PAUSE_MS, SHORT_PAUSE_MS } from "../../../durable/shard/admission/pass-schedule.ts";
+import { SOFTEN_BYTES_MAX } from "../../../durable/shard/maintenance/garbage-collector.ts";
+import { ORPHAN_GRACE_FULL_MS, ORPHAN_GRACE_MS } from "../../../durable/shard/maintenance/orphans.ts";
+import { SLICE_ROWS } from "../../../durable/shard/maintenance/pass.ts";
 import type { AppendMutation, TransactionOperation } from "../../../durable/store/command.ts";
 import { PURGE_NAMES_CHARS_MAX, RANGE_TOMBSTONES_MAX } from "../../../durable/store/state/shard-metadata.ts";
 import { slotOf } from "../../../routing/slots.ts";
@@ -62,7 +59,7 @@ describe("expired rows", () => {
     keeping.checkpoint();
     keeping.settle();
     const reads = keeping.table.headReads;
-    expect(reads).toBeGreaterThan(0);
+    expect(reads).toBe(0);
     keeping.nowMs = START_MS + 10 * PASS_PAUSE_MS - 1_000;
     keeping.settle();
     expect(keeping.table.headReads).toBe(reads);
@@ -262,7 +259,7 @@ describe("purges", () => {
     for (let number = 0; number < RANGE_TOMBSTONES_MAX; number++) mine(number);
     const { purges } = keeping.store.shardMetadata;
     expect(purges).toBeLessThan(RANGE_TOMBSTONES_MAX / 2);
-    keeping.nowMs += PURGES_PASS_PAUSE_MS;
+    keeping.nowMs += SHORT_PAUSE_MS;
     keeping.settle();
     expect(keeping.store.shardMetadata.purges).toBe(0);
     expect(keeping.store.read(slotOf("old"), "old", keeping.nowMs)?.extras?.staleMs).toBe(START_MS);
@@ -596,7 +593,7 @@ describe("eviction", () => {
     expect(keeping.write(cached(key(0), { ttlMs: 5 }))).toMatchObject({ expiresMs: START_MS + 5 });
     expect(keeping.write(cached(key(1), { value: new Uint8Array(201) }))).toMatchObject({ status: "invalid" });
     const replies = range(10).map((number) => keeping.write(cached(key(number))));
-    expect(replies.at(-1)).toMatchObject({ status: "overloaded" });
+    expect(replies.at(-1)).toMatchObject({ status: "full" });
     keeping.settle();
     expect(keeping.write(cached(key(9)))).toMatchObject({ status: "full" });
     expect(keeping.store.usage.of("q").bytes).toBeLessThanOrEqual(1_000);

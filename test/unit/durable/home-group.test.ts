@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { ANSWER_DUE_MS_MIN } from "../../../durable/raft/config.ts";
 import type { StorageOptions } from "../../../durable/shard/host/replica-options.ts";
-import { SLICE_ROWS } from "../../../durable/shard/maintenance/garbage-collector.ts";
+import { SLICE_ROWS } from "../../../durable/shard/maintenance/pass.ts";
 import { PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
 import { verifyShard } from "../../../worker/admin/routes/verify.ts";

@@ -3,8 +3,8 @@
 import { describe, expect, test } from "vitest";
 import { FREE_STORAGE_BYTES_MAX, OVERDRAFT_BYTES, STORAGE_BYTES_LIMIT } from "../../../common/keys/budget.ts";
 import { partKey, storedKey, systemKey } from "../../../common/keys/keyspace.ts";
-import { COLLECTION_WAIT_MS } from "../../../durable/shard/admission/collection-wait.ts";
 import { budgetCure } from "../../../durable/shard/admission/cure.ts";
+import { COLLECTION_WAIT_MS } from "../../../durable/shard/admission/pass-schedule.ts";
 import type { KeyMutation } from "../../../durable/store/command.ts";
 import { mutationProblem } from "../../../durable/store/mutations.ts";
 import { slotOf } from "../../../routing/slots.ts";
@@ -119,10 +119,11 @@ describe.each(["budget", "quota"] as const)("a full %s", (limit) => {
 
   test("gives the final answer to a client that it has sent away, although other writes go on", () => {
     const shard = shardWith(limit);
-    shard.apply(...orders(100, { ttlMs: 3_600_000 }));
+    const purge = { kind: "purge", scope: { kind: "tag", namespace: "", tag: "other" }, isSoft: false } as const;
+    shard.apply(...orders(100, { ttlMs: 3_600_000 }), purge);
     expect(shard.write(put("next", { value }))).toMatchObject({ status: "overloaded" });
     shard.settle();
-    shard.write(put(name("o", 0), { value }));
+    shard.apply(purge);
     shard.nowMs += 1.5 * COLLECTION_WAIT_MS;
     expect(shard.write(put("next", { value }))).toMatchObject({ status: "full" });
   });

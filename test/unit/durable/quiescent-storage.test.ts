@@ -2,8 +2,8 @@
 
 import { expect, test } from "vitest";
 import { databaseBytesMaxOf } from "../../../common/keys/budget.ts";
+import { PASS_PAUSE_MS } from "../../../durable/shard/admission/pass-schedule.ts";
 import { DEFAULT_CHECKPOINT_LIMITS } from "../../../durable/shard/host/checkpoint-limits.ts";
-import { PASS_PAUSE_MS } from "../../../durable/shard/maintenance/garbage-collector.ts";
 import { range } from "./collected-shard.ts";
 import { ShardGroup, T, textIn } from "./shard-group.ts";
 

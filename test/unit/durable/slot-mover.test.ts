@@ -5,7 +5,6 @@ import { describe, expect, test } from "vitest";
 import { DEFAULT_MOVE_LIMITS } from "../../../durable/shard/host/move-limits.ts";
 import type { MovePort, MoveRecord } from "../../../durable/shard/host/ports.ts";
 import type { StorageOptions } from "../../../durable/shard/host/replica-options.ts";
-import { PASS_PAUSE_MS } from "../../../durable/shard/maintenance/garbage-collector.ts";
 import { WAKE_EVERY_MS } from "../../../durable/shard/mechanisms/request-guard.ts";
 import { CHUNKS_AT_ONCE } from "../../../durable/shard/moves/chunk-budget.ts";
 import { FREEZE_MS_FIRST, FREEZE_MS_MAX } from "../../../durable/shard/moves/freeze-limit.ts";
@@ -174,13 +173,8 @@ describe("a leader that is to give a slot away", () => {
     await clock.pass(20_000);
     expect(leader.replica.status().quiesced).toBe(true);
     expect(clock.pending).toBe(0);
-    // The rows of the moved slot are removed when a request wakes the group, a minute after the last pass.
-    await clock.pass(PASS_PAUSE_MS);
-    expect(leader.replica.status().keys).toBe(1);
-    const stays = keyWhere((name) => elsewhere.topology.slots[slotOf(name)] === 0);
-    await clock.until(leader.put(stays, "stays", { epoch: elsewhere.topology.epoch }));
-    await clock.when(() => leader.replica.status().counters.rows_reclaimed === 1);
-    expect(leader.replica.status().keys).toBe(1);
+    // A recount has removed the rows of the moved slot.
+    expect(leader.replica.status()).toMatchObject({ keys: 0, counters: { rows_reclaimed: 1 } });
   });
 
   test("is woken by a topology that moves one of its slots, and by no other", async () => {
@@ -433,8 +427,8 @@ describe("a leader that is to give a slot away", () => {
       leader.replica.topologyChanged();
       await clock.pass(GIVE_UP_MS);
     }
-    // Garbage collection removes the moved row.
-    expect(leader.replica.status().lastIndex - lastIndex).toBeLessThanOrEqual(1);
+    // Garbage collection removes the moved row, and records its pass.
+    expect(leader.replica.status().lastIndex - lastIndex).toBeLessThanOrEqual(2);
     expect([elsewhere.reports, clock.pending]).toEqual([[], 0]);
     elsewhere.isSilentTo = () => false;
     leader.replica.topologyChanged();
@@ -788,6 +782,8 @@ describe("a leader that gets a slot from another shard", () => {
     const { clock, hosts } = elsewhere.group;
     const [slot = -1] = theirs;
     const id = { slot, move: 1, attempt: 1 };
+    // The record of a recount would follow the move in the log.
+    for (const host of hosts) host.replica.pauseBackground(3_600_000);
     await send({ kind: "move", step: "import", ...id, from: 1 });
     await send({ kind: "move", step: "seal", ...id, chunks: 0, rows: 0, digest: 0 });
     await send({ kind: "move", step: "own", ...id, revision: 1 });

@@ -3,8 +3,8 @@
 import { describe, expect, test } from "vitest";
 import { LOG_SHARE, PINNED_SHARE } from "../../../common/keys/budget.ts";
 import { storedKey, systemKey } from "../../../common/keys/keyspace.ts";
+import { SHORT_PAUSE_MS } from "../../../durable/shard/admission/pass-schedule.ts";
 import type { StorageOptions } from "../../../durable/shard/host/replica-options.ts";
-import { PURGES_PASS_PAUSE_MS } from "../../../durable/shard/maintenance/garbage-collector.ts";
 import { EVICTION_WAITERS_MAX } from "../../../durable/shard/writes/eviction-wait.ts";
 import type { KeyMutation, PurgeScope } from "../../../durable/store/command.ts";
 import { type BatchMutation, PROTOCOL_VERSION } from "../../../durable/wire/protocol.ts";
@@ -114,7 +114,7 @@ describe("locks and rate limits", () => {
     await fill(host, (number) => lock(number, 5_000));
     await keepBusy(host, 6_000);
     await write(host, lock("new"));
-    await keepBusy(host, 2 * PURGES_PASS_PAUSE_MS);
+    await keepBusy(host, 2 * SHORT_PAUSE_MS);
     expect(await write(host, lock("newer"))).toMatchObject({ kind: "stored" });
   });
 
@@ -125,7 +125,7 @@ describe("locks and rate limits", () => {
     await purge(host, { kind: "prefix", namespace: "t", prefix: "other" });
     const held = await fill(host, (number) => lock(number));
     await purge(host, { kind: "locks", namespace: "t" });
-    await keepBusy(restarted(host), 2 * PURGES_PASS_PAUSE_MS);
+    await keepBusy(restarted(host), 2 * SHORT_PAUSE_MS);
     const again = await write(host, lock(held - 1));
     expect("version" in again && again.version).toBeGreaterThan(held + 5);
     expect(await write(host, lock("a new name"))).toMatchObject({ kind: "stored" });

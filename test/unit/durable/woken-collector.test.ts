@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { partKey, systemKey } from "../../../common/keys/keyspace.ts";
-import { COLLECTION_WAIT_MS } from "../../../durable/shard/admission/collection-wait.ts";
+import { COLLECTION_WAIT_MS } from "../../../durable/shard/admission/pass-schedule.ts";
 import { ORPHAN_GRACE_FULL_MS, ORPHAN_GRACE_MS } from "../../../durable/shard/maintenance/orphans.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
 import { slotOf } from "../../../routing/slots.ts";
@@ -164,11 +164,13 @@ test("growth gives a quiescent leader turns until its pass has ended, unless it 
   Object.assign(shard.core.status, { term: 2, quiescent: true, lastActivityMs: 0 });
   shard.apply(put("dead", { value: new Uint8Array(1024 * 1024), ttlMs: 1 }));
   shard.checkpoint();
+  shard.nowMs += 1;
+  const dueMs = () => shard.collector.nextTurnMs(shard.nowMs);
   shard.collector.grew(1, 0);
-  expect(shard.collector.dueMs).toBe(NEVER);
+  expect(dueMs()).toBe(NEVER);
   shard.collector.grew(2, 0);
-  for (let turns = 0; turns < 10 && shard.collector.dueMs < NEVER; turns++, shard.commit()) shard.turn();
-  expect([shard.has("dead"), shard.collector.dueMs]).toEqual([false, NEVER]);
+  for (let turns = 0; turns < 10 && dueMs() < NEVER; turns++, shard.commit()) shard.turn();
+  expect([shard.has("dead"), dueMs()]).toEqual([false, NEVER]);
 });
 
 describe("a woken leader whose counters say that it is full", () => {
@@ -189,7 +191,10 @@ describe("a woken leader whose counters say that it is full", () => {
     ["quota", 3_600_000, { status: "full" }],
     ["budget", 3_600_000, { status: "full" }],
   ] as const)("collects first, at its %s and with a lifetime of %i ms", (limit, ttlMs, answer) => {
-    const shard = woken(limit, ttlMs);
+    const shard = woken(limit, 1_000);
+    shard.nowMs -= 60_000;
+    shard.apply({ kind: "touch", slot: slotOf("old"), key: "old", ttlMs });
+    shard.nowMs += 60_000;
     expect(shard.write(put("new"))).toEqual({ status: "overloaded", retryAfterMs: COLLECTION_WAIT_MS });
     shard.settle();
     expect(shard.write(put("new"))).toMatchObject(answer);
@@ -222,7 +227,8 @@ describe("a woken leader whose counters say that it is full", () => {
   });
 
   test("says so at once if no row can be dead, if the database is full, or if anonymous locks have used their share", () => {
-    expect(woken("quota", undefined).write(put("new"))).toMatchObject({ status: "full" });
+    for (const ttlMs of [undefined, 3_600_000])
+      expect(woken("quota", ttlMs).write(put("new"))).toMatchObject({ status: "full" });
     const shard = woken("budget", 1_000);
     const lock = put(systemKey("lock", "anon", "job"), { value: new Uint8Array(500) });
     expect(shard.write(lock)).toMatchObject({ status: "full", reason: expect.stringContaining("locks") });
