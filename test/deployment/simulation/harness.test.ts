@@ -252,6 +252,8 @@ test.each([
   { batch: "append ok, append ok", marks: [1, 0], problem: "writes took effect out of order" },
   { batch: "append refused, append ok", marks: [0, 1], problem: "a refused write took effect" },
   { batch: "set ok, delete ok", marks: [0], problem: "a write outlasts a later set or delete" },
+  { batch: "increment ok, increment ok", marks: [0, 1], problem: undefined },
+  { batch: "increment ok, delete ok", marks: [0], problem: "a write outlasts a later set or delete" },
   { batch: "delete ok, set ok", marks: [], problem: "a write is missing" },
 ])("the batch $batch leaves the writes $marks: $problem", ({ batch, marks, problem }) => {
   const writes = batch.split(", ").map((write) => write.split(" "));

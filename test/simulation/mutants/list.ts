@@ -1,6 +1,7 @@
 // Hand-written mutants: protocol bugs that the simulator must detect. A mutant belongs here if it guards a protocol and a
 // few dozen seeds find it. `npm run test:mutation` measures the tests of everything else with generated mutants.
 
+import { BATCHES } from "./batches.ts";
 import { COMPACTION } from "./compaction.ts";
 import { EDGE_HITS } from "./edge-hits.ts";
 import { EVICTION } from "./eviction.ts";
@@ -28,6 +29,7 @@ export const MUTANTS_BY_PROTOCOL: Readonly<Record<string, readonly Mutant[]>> = 
   Transactions: TRANSACTIONS,
   "Purges and fills": PURGES,
   Idempotency: IDEMPOTENCY,
+  Batches: BATCHES,
   "Read replicas": READ_REPLICAS,
   "Hits at the edge": EDGE_HITS,
   Relays: RELAYS,
