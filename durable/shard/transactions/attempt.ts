@@ -45,7 +45,7 @@ export const TOO_LARGE: Refusal = {
     "the transaction writes and returns too many bytes; expected at most 1 MiB in both branches together; nothing was changed",
 };
 
-interface CommitAttemptDeps extends Ports<"restart" | "timers">, Services<"driver" | "store" | "locks"> {
+interface CommitAttemptDeps extends Ports<"restart" | "timers">, Services<"admission" | "driver" | "store" | "locks"> {
   readonly writes: Pick<WritePath, "logStep">;
 }
 
@@ -168,6 +168,8 @@ export class CommitAttempt {
     const step: DecideMutation = { kind: "decide", attempt, transaction, votes };
     if (mutationBytes(step) > BATCH_BYTES_MAX) return TOO_LARGE;
     if (this.#deps.ports.timers.now() >= deadlineMs) return undefined;
+    const noSpace = this.#deps.admission.decisionRefusal(step);
+    if (noSpace !== undefined) return noSpace;
     const reply = await this.#deps.writes.logStep(step, deadlineMs);
     if (reply.status !== "ok") return reply.status === "unknown" ? reply : undefined;
     return ["conflict", "moving", "moved"].includes(reply.outcome.kind) ? undefined : reply;

@@ -61,6 +61,7 @@ export function replay(database: DatabaseDump) {
         if ("isEvictable" in mutation && mutation.isEvictable === true) kinds.add(`evictable ${mutation.kind}`);
         for (const field of ["hasExactTags", "barrier", "sparesKept"])
           if (field in mutation) kinds.add(`${mutation.kind} with ${field}`);
+        if (mutation.idempotency?.retention !== undefined) kinds.add(`retention ${mutation.idempotency.retention}`);
         if ("isEndUser" in mutation && mutation.isEndUser === true) kinds.add(`end user's ${mutation.kind}`);
       }
       store.apply(batch);

@@ -83,12 +83,15 @@ describe("locks and rate limits", () => {
   test.each([
     ["locks", (number: number) => lock(number)],
     ["rate limits", limit],
-  ])("new %s are refused at the quota, and other namespaces can still write", async (_what, mutationOf) => {
-    const host = await start({ quotaBytesPerShard: 2_000 });
-    expect(await fill(host, mutationOf)).toBeGreaterThan(5);
-    expect(host.replica.status().bytes).toBeLessThanOrEqual(2_000);
-    expect(await write(host, put("k", 5_000, "other"))).toMatchObject({ kind: "stored" });
-  });
+  ])(
+    "new %s are refused beyond the quota's reserve, and other namespaces can still write",
+    async (_what, mutationOf) => {
+      const host = await start({ quotaBytesPerShard: 2_000 });
+      expect(await fill(host, mutationOf)).toBeGreaterThan(5);
+      expect(host.replica.status().bytes).toBeLessThanOrEqual(2_000 * (1 + 2 / 16));
+      expect(await write(host, put("k", 5_000, "other"))).toMatchObject({ kind: "stored" });
+    },
+  );
 
   test("that exist keep working at the quota, and a released lock frees capacity", async () => {
     const host = await start({ quotaBytesPerShard: 2_000 });
