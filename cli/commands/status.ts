@@ -8,6 +8,7 @@ import type { ClusterView, NamespacesView, ReplicaView, ShardView } from "../../
 import { problemOf } from "../../worker/admin/faults.ts";
 import { hasMajority, isSilent, shardStatus } from "../../worker/admin/shard-status.ts";
 import { keptShareOf, mostKept, percentText } from "../../worker/admin/storage-problems.ts";
+import { atMost, totalAtMost } from "../../worker/admin/upper-bound.ts";
 import { EXIT, endingOf } from "../exit.ts";
 import { healthOf } from "../health.ts";
 import { type HomeRow, readHomes, titleOf } from "../homes.ts";
@@ -117,15 +118,15 @@ function printNamespaces(out: Output, { namespaces: stored, shards }: Namespaces
   const empty = [...ratios.keys()]
     .filter((name) => name !== PROXY_NAMESPACE && !stored.some(({ namespace }) => namespace === name))
     .map((namespace) => ({ namespace, keys: 0, bytes: 0 }));
-  const namespaces = [...stored, ...empty];
+  const namespaces: NamespacesView["namespaces"] = [...stored, ...empty];
   if (namespaces.length === 0) return;
   const rows = namespaces
     .slice(0, NAMESPACE_ROWS_MAX)
-    .map(({ namespace, keys, bytes }) => [
-      namespace || "(default)",
-      formatCount(keys),
-      formatBytes(bytes),
-      ratios.get(namespace) ?? "-",
+    .map((one) => [
+      one.namespace || "(default)",
+      atMost(one.keys, formatCount, one),
+      atMost(one.bytes, formatBytes, one),
+      ratios.get(one.namespace) ?? "-",
     ]);
   out.line();
   out.table(NAMESPACE_COLUMNS, rows);
@@ -135,11 +136,13 @@ function printNamespaces(out: Output, { namespaces: stored, shards }: Namespaces
 
 /** Gives the largest used share and the largest kept share of any shard. A nearly empty cluster needs only the first. */
 function storageText(shards: NamespacesView["shards"], view: ClusterView): string {
-  const used = Math.max(...shards.map(({ usedBytes, budgetBytes }) => usedBytes / budgetBytes));
-  const text = `storage is ${percentText(used)} full`;
+  const shares = shards.map((shard) => ({ ...shard, share: shard.usedBytes / shard.budgetBytes }));
+  const fullest = shares.reduce((one, other) => (other.share > one.share ? other : one));
+  const used = fullest.share;
+  const text = `storage is ${atMost(used, percentText, fullest)} full`;
   const kept = mostKept(view.shards);
   if (kept === undefined || Math.max(used, keptShareOf(kept)) < 0.01) return text;
-  return `${text}, and kept data fills ${percentText(keptShareOf(kept))}`;
+  return `${text}, and kept data fills ${atMost(keptShareOf(kept), percentText, kept)}`;
 }
 
 function replicasOf({ shards }: ClusterView): readonly ReplicaView[] {
@@ -158,9 +161,8 @@ function reachableText(view: ClusterView): string {
 function dataText({ shards }: ClusterView): string {
   const silent = shards.filter(isSilent);
   if (silent.length === shards.length) return "unknown";
-  const keys = shards.reduce((sum, shard) => sum + shard.keys, 0);
-  const bytes = shards.reduce((sum, shard) => sum + shard.bytes, 0);
-  return `${plural(keys, "key")}, ${formatBytes(bytes)}${silent.length > 0 ? ", not counting unreachable keys" : ""}`;
+  const keys = totalAtMost(shards, "keys", (count) => plural(count, "key"));
+  return `${keys}, ${totalAtMost(shards, "bytes", formatBytes)}${silent.length > 0 ? ", not counting unreachable keys" : ""}`;
 }
 
 /** The lines of the default output. They name no terms, epochs, slots or shards. */
@@ -237,8 +239,8 @@ function shardRow(out: Output): (shard: ShardView) => Cell[] {
     shard.shard,
     hasMajority(shard) ? shard.state : { text: "down", paint: out.paint("red") },
     shard.slots,
-    formatCount(shard.keys),
-    formatBytes(shard.bytes),
+    atMost(shard.keys, formatCount, shard),
+    atMost(shard.bytes, formatBytes, shard),
     shard.term ?? "-",
     leaderCell(out, shard),
   ];
@@ -277,7 +279,7 @@ function replicaRow(out: Output): (replica: ReplicaView) => Cell[] {
     replica.commitIndex ?? "-",
     replica.appliedIndex ?? "-",
     replica.lag ?? "-",
-    replica.keys === null ? "-" : formatCount(replica.keys),
+    replica.keys === null ? "-" : atMost(replica.keys, formatCount, replica),
     replica.logBytes === null ? "-" : formatBytes(replica.logBytes),
     replica.name,
   ];

@@ -1,7 +1,8 @@
-// Pure. Checks whether the deployment is about to refuse writes for lack of space.
+// Pure. Checks whether the deployment refuses writes for lack of space, or is about to.
 
 import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
 import { keptShareOf, mostKept, percentText, storageProblemsOf } from "../../worker/admin/storage-problems.ts";
+import { atMost } from "../../worker/admin/upper-bound.ts";
 import { formatBytes } from "../terminal/units.ts";
 import { type Check, pass, skip, warn } from "./check.ts";
 
@@ -15,8 +16,11 @@ export function checkCapacity(view: ClusterView): Check[] {
   if (warnings.length > 0) return warnings;
   const found = mostKept(view.shards);
   if (found === undefined) return [skip(NAME, "no shard has reported its storage budget")];
-  const held = `${formatBytes(found.usedBytes)} of ${formatBytes(found.budgetBytes)}`;
+  const held = `${atMost(found.usedBytes, formatBytes, found)} of ${formatBytes(found.budgetBytes)}`;
   return [
-    pass(NAME, `kept data fills ${percentText(keptShareOf(found))} of shard ${found.shard}, which holds ${held}`),
+    pass(
+      NAME,
+      `kept data fills ${atMost(keptShareOf(found), percentText, found)} of shard ${found.shard}, which holds ${held}`,
+    ),
   ];
 }

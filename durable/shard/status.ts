@@ -5,7 +5,6 @@ import { intactOrUndefined } from "../persistence/port/damage.ts";
 import { type StorageLimit, tryWrite } from "../persistence/port/storage-limit.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import { decodeBatch } from "../store/batch-codec.ts";
-import type { UsageCounter } from "../store/state/usage.ts";
 import type { Store, StoreSummary } from "../store/store.ts";
 import type { ReplicaStatus } from "../wire/protocol.ts";
 import { replicaOf } from "./host/ownership.ts";
@@ -54,16 +53,17 @@ export function latestSummary({ core, store }: StatusDeps): StoreSummary | undef
   return intactOrUndefined(() => {
     const [fork, entries] = [store.fork(), logTail(core, UNAPPLIED_ENTRIES_MAX)];
     for (const { kind, data } of entries ?? []) if (kind === "batch") fork.apply(decodeBatch(data));
-    const { clockMs, compaction, deadRows, importRevision, passPace, usage } = fork;
-    const latest = entries && { clockMs, compaction, deadRows, importRevision, passPace, usage };
+    const { clockMs, compaction, deadRows, importRevision, outcomeQueues, passPace, usage } = fork;
+    const latest = entries && { clockMs, compaction, deadRows, importRevision, outcomeQueues, passPace, usage };
     tailStores.set(store, { tail, latest });
     return latest;
   });
 }
 
+/** `latest`: the result of `latestSummary`. */
 export function statusOf(
   deps: StatusDeps,
-  usage: UsageCounter,
+  latest: StoreSummary | undefined,
   checkpoints: Checkpoints,
   members: MembershipReconciler,
 ): Omit<ReplicaStatus, "compaction"> {
@@ -71,6 +71,10 @@ export function statusOf(
   const { storage } = ports;
   const { slots } = store.shardMetadata;
   const nowMs = ports.timers.now();
+  const counters = latest ?? store;
+  const { usage } = counters;
+  // Without `latest`, unapplied entries may have removed rows.
+  const mayHaveDeadRows = latest?.deadRows.mayExist(Math.max(nowMs, latest.clockMs)) ?? true;
   const leader = core.leaderStatus(nowMs);
   const { name, shard, replica, generation, region } = options;
   return {
@@ -91,7 +95,7 @@ export function statusOf(
     leaseRemainingMs: leader?.leaseRemainingMs ?? 0,
     quiesced: core.status.quiescent,
     limit: driver.limit,
-    isFull: storage.reserve?.isReleased === true || ports.isDiskFull?.() === true,
+    isFull: storage.reserve?.isReleased === true || ports.isDiskFull?.() === true || admission.space.isAtLimit(),
     isAccountFull: storage.reserve?.isAccountFull || undefined,
     lostIndex: core.status.lost?.index,
     lostTerm: core.status.lost?.term,
@@ -101,7 +105,11 @@ export function statusOf(
     // A damaged replica reports the number of its quarantined keys until it begins to receive new data.
     keys: core.status.appliedIndex === 0 ? (storage.quarantined?.keys ?? usage.keys) : usage.keys,
     bytes: usage.bytes,
-    capacity: capacityOf(admission.storageUsage(usage), ports.volumeShare?.()),
+    mayHaveDeadRows,
+    capacity: {
+      ...capacityOf(admission.storageUsage(usage), ports.volumeShare?.()),
+      refusing: admission.refusing(counters, mayHaveDeadRows),
+    },
     transactions: store.shardMetadata.transactions.counts,
     logBytes: storage.logBytes,
     dirtyKeys: store.dirtyKeys,

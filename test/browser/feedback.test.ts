@@ -301,12 +301,9 @@ test("what only the Directory knows is unknown while it is silent", async () => 
 });
 
 // This test is last, because it changes the number of shards.
-test("a resize names its range, says that it has only started, and every count says why it may be too high", async () => {
+test("a resize names its range, and says that it has only started", async () => {
   await signIn(page, cluster.token);
-  for (const view of ["Overview", "Keys", "Shards"] as const) {
-    await showView(page, view);
-    await page.getByText("too high during a resize, and for a while after a purge").waitFor();
-  }
+  await showView(page, "Shards");
   await button("Resize").click();
   await dialog().getByRole("spinbutton").fill("3");
   expect(await dialog().getByTestId("range").textContent()).toBe("HALO_SHARDS allows 1 to 2 shards.");

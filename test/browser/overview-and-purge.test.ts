@@ -79,8 +79,41 @@ test("the overview shows each shard's kept share, and warns only where kept data
   expect(await page.getByRole("region", { name: "Health" }).textContent()).toMatch(
     /^Degraded.*cannot be evicted fills 78 %.*Next: raise the maximum of HALO_SHARDS$/,
   );
+  expect(await page.getByRole("main").textContent()).not.toContain("at most");
   await showView(page, "Keys");
   await page.getByRole("region", { name: "Storage" }).getByText("Kept data fills 0.0%").waitFor();
+});
+
+test("the console says that writes are refused, and which figures may include dead data", async () => {
+  const capacity = {
+    usedBytes: 1_000,
+    keptBytes: 990,
+    budgetBytes: 1_000,
+    refusing: { limit: "budget", isCertain: true },
+  } as const;
+  await stream(clusterView({ shards: [shardView(), shardView({ shard: 1, capacity, isUpperBound: true })] }));
+  const namespaces = [
+    { namespace: "a", keys: 3, bytes: 900, isUpperBound: true },
+    { namespace: "b", keys: 1, bytes: 100 },
+  ];
+  const shards = [{ shard: 1, ...capacity, isUpperBound: true, namespaces: 2, tokenNamespaces: 0 }];
+  await page.route("**/admin/v1/namespaces*", (route) =>
+    route.fulfill({ json: { namespaces, shards, unanswered: [] } }),
+  );
+  await signIn(page, cluster.token);
+  await expect.poll(() => page.getByTestId("kept").allTextContents()).toEqual(["0.2%", "at most 99.0%"]);
+  expect(await page.getByRole("region", { name: "Health" }).textContent()).toContain("writes are being refused");
+  expect(await page.locator(".figures").textContent()).toContain("Keysat most 4Dataat most 396 B");
+  const shown = {
+    Overview: /2\s*198 B.*at most 2\s*at most 198 B/,
+    Keys: /aat most 3at most 900 B90.0%b1100 B.*fills at most 99.0%/,
+    Shards: /· 2 keys.*· at most 2 keys/,
+  };
+  for (const view of ["Overview", "Keys", "Shards"] as const) {
+    await showView(page, view);
+    await page.getByText("may include expired, purged and moved keys").waitFor();
+    await expect.poll(() => page.getByRole("main").textContent()).toMatch(shown[view]);
+  }
 });
 
 test("an election is an event, and an outage only once a second read has confirmed it", async () => {

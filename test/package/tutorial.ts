@@ -26,6 +26,8 @@ const VARYING = [
   / \d+ms$|^ +(?:RUN|Start at|Duration) .*/gm,
   // In `status`: sizes, hit ratios, and a rate limit that expires.
   /[\d.]+ (?:Ki)?B\b|[\d.]+ %$|^anon\.limits .*\n/gm,
+  // That rate limit may also make the figures upper bounds.
+  /at most /g,
   // Race: a standby that is late for a moment makes `status` say "degraded". Any other problem fails the test.
   /^health +(?:healthy|degraded.*\nproblem +the standby .*\nnext .*)$/gm,
   // The versions in `scan`.

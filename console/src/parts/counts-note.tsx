@@ -1,10 +1,12 @@
-// Says why the replicas' counters can be higher than the number of keys that a client can read.
+// Explains the words "at most" beside the replicas' counters, while any figure has them.
 
-export function CountsNote() {
+import type { Counted } from "../../../worker/admin/upper-bound.ts";
+
+export function CountsNote({ of }: { readonly of: readonly (Counted & { readonly bytes: number })[] }) {
+  if (!of.some(({ bytes, isUpperBound }) => isUpperBound === true && bytes > 0)) return null;
   return (
     <p class="note">
-      Counts and sizes include expired, purged and moved keys until their space is reclaimed. So they are too high
-      during a resize, and for a while after a purge.
+      A figure with “at most” may include expired, purged and moved keys until their space is reclaimed.
     </p>
   );
 }

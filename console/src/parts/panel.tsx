@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useId } from "preact/hooks";
+import { AT_MOST } from "../../../worker/admin/upper-bound.ts";
 
 interface PanelProps {
   readonly title: string;
@@ -36,11 +37,14 @@ interface FigureProps {
 
 /** A number with its name. It must be inside a `dl.figures`. */
 export function Figure({ name, value, unit, state = "ok", note }: FigureProps) {
+  // The words are smaller than the number, so that the figure still fits its tile.
+  const isBound = typeof value === "string" && value.startsWith(AT_MOST);
   return (
     <div class={`figure ${state}`}>
       <dt>{name}</dt>
       <dd>
-        <span class="value">{value}</span>
+        {isBound && <span class="unit">{AT_MOST}</span>}
+        <span class="value">{isBound ? value.slice(AT_MOST.length) : value}</span>
         {unit !== undefined && <span class="unit">{unit}</span>}
         {note !== undefined && <span class="note">{note}</span>}
       </dd>

@@ -4,7 +4,8 @@ import { useState } from "preact/hooks";
 import { dataCentreOfMajority } from "../../../routing/topology/data-centres.ts";
 import type { ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
 import { isSilent } from "../../../worker/admin/shard-status.ts";
-import { bytes, count, milliseconds, plural } from "../format.ts";
+import { atMost } from "../../../worker/admin/upper-bound.ts";
+import { bytes, count, milliseconds, plural, UNKNOWN } from "../format.ts";
 import { slotsToMove, view } from "../live.ts";
 import { Health, Role, ShardBadge, ShardState } from "../parts/badges.tsx";
 import { CountsNote } from "../parts/counts-note.tsx";
@@ -31,7 +32,7 @@ export function ShardsView() {
           Resize
         </ScopedButton>
       </div>
-      <CountsNote />
+      <CountsNote of={shards} />
       {isMoving && <Moves />}
       {shards.map((shard) => (
         <ShardPanel key={shard.shard} shard={shard} onAction={setAction} />
@@ -64,7 +65,9 @@ const HEAD = [
 
 function ShardPanel({ shard, onAction }: ShardPanelProps) {
   const number = shard.shard;
-  const size = isSilent(shard) ? "size unknown" : `${count(shard.keys)} keys · ${bytes(shard.bytes)}`;
+  const size = isSilent(shard)
+    ? "size unknown"
+    : `${atMost(shard.keys, count, shard)} keys · ${atMost(shard.bytes, bytes, shard)}`;
   const facts = `${count(shard.slots)} slots · ${size}`;
   return (
     <Panel
@@ -118,8 +121,8 @@ function ReplicaRow({ shard, replica, onAction }: ShardPanelProps & { readonly r
       <td class="number">{count(replica.appliedIndex)}</td>
       <td class="number">{count(replica.lag)}</td>
       <td class="number">{bytes(replica.logBytes)}</td>
-      <td class="number">{count(replica.keys)}</td>
-      <td class="number">{bytes(replica.bytes)}</td>
+      <td class="number">{replica.keys === null ? UNKNOWN : atMost(replica.keys, count, replica)}</td>
+      <td class="number">{replica.bytes === null ? UNKNOWN : atMost(replica.bytes, bytes, replica)}</td>
       <td class="number">{role === "leader" ? milliseconds(replica.leaseRemainingMs) : "–"}</td>
       <td class="row-actions">
         {canLead && (

@@ -7,6 +7,7 @@ import type { StorageOptions } from "../host/replica-options.ts";
 import type { KeptShortage, RecordsCause } from "./shortage.ts";
 
 const FREE_SPACE = 'delete or purge values, or set "evict": true in HALO_NAMESPACES for a pure cache';
+const MOVE_KEYS = "move keys to other hash tags";
 const MOVE_TO_PAID = 'move to the Workers Paid plan and set HALO_PLAN to "paid"';
 
 type FullLimit = Pick<KeptShortage, "limit" | "namespace" | "isEndUsers">;
@@ -40,8 +41,8 @@ function limitReason(shortage: FullLimit, cure: string): string {
 interface Shape {
   /** The number of shards that the cluster has. */
   readonly shards: number;
-  /** Whether a split would divide the shard's kept data. */
-  readonly isDivisible: boolean;
+  /** Whether a split would divide the shard's kept data. Undefined if no pass has counted its slots. */
+  readonly isDivisible: boolean | undefined;
   /** Whether all shards share one volume. */
   readonly hasVolume: boolean;
 }
@@ -56,10 +57,13 @@ export function budgetCure(options: StorageOptions, shape: Shape): string {
 function waysToGrow({ shardsOnPlan, storageBytesMax }: StorageOptions, { shards, isDivisible }: Shape): string[] {
   const ways: string[] = [];
   const mayGrow = shards < Math.min(SHARDS_MAX, shardsOnPlan ?? SHARDS_MAX);
-  if (isDivisible && mayGrow) ways.push("raise the maximum of HALO_SHARDS");
-  if (!isDivisible && shards > 1) ways.push("move keys to other hash tags");
-  if (!isDivisible && shards === 1 && mayGrow)
-    ways.push("move keys to other hash tags and let HALO_SHARDS allow several shards");
+  if (isDivisible === false) {
+    if (shards > 1) ways.push(MOVE_KEYS);
+    else if (mayGrow) ways.push(`${MOVE_KEYS} and let HALO_SHARDS allow several shards`);
+  } else if (mayGrow) {
+    const ifIndivisible = isDivisible === undefined ? ` (if most keys share a hash tag, also ${MOVE_KEYS})` : "";
+    ways.push(`raise the maximum of HALO_SHARDS${ifIndivisible}`);
+  }
   if (shardsOnPlan === undefined) {
     if (storageBytesMax < STORAGE_BYTES_LIMIT) ways.push("raise HALO_STORAGE_BYTES_MAX");
   } else if (storageBytesMax >= FREE_STORAGE_BYTES_MAX) ways.push(MOVE_TO_PAID);

@@ -60,7 +60,7 @@ export class DatabaseSpace {
     if (storage.reserve?.isReleased === true) {
       storage.reserve.restore(timers.now(), storage.logBytesAfter(storage.checkpointIndex));
     }
-    const isFull = storage.reserve?.isReleased === true || isDiskFull?.() === true || this.#isAtLimit();
+    const isFull = storage.reserve?.isReleased === true || isDiskFull?.() === true || this.isAtLimit();
     if (!isFull && !this.#mustShrinkCache) this.#evictToBytes = Number.POSITIVE_INFINITY;
     return isFull;
   }
@@ -87,7 +87,7 @@ export class DatabaseSpace {
   /** What a refused caller is told while `isFull()` is true. A larger volume does not raise the limit of a database. */
   get reason(): string {
     if (this.#reported().some(({ isAccountFull }) => isAccountFull)) return ACCOUNT_REASON;
-    return this.#isAtLimit() ? LIMIT_REASONS.full : limitReason("full", this.#ports);
+    return this.isAtLimit() ? LIMIT_REASONS.full : limitReason("full", this.#ports);
   }
 
   /**
@@ -139,8 +139,11 @@ export class DatabaseSpace {
     return [...this.#reports.values()].filter(({ untilMs }) => untilMs > nowMs);
   }
 
-  /** Checks the size once per checkpoint while it is below the limit. In between, it grows by a few megabytes. */
-  #isAtLimit(): boolean {
+  /**
+   * Whether the database has the size at which Halo stops by itself. Checks the size once per checkpoint while it is below
+   * the limit. In between, it grows by a few megabytes.
+   */
+  isAtLimit(): boolean {
     const { storage } = this.#ports;
     if (this.#notFullAtIndex === storage.checkpointIndex) return false;
     if ((storage.storedBytes ?? 0) >= this.#bytesMax) return true;

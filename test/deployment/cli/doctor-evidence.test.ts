@@ -21,6 +21,7 @@ const ADVICE: Readonly<Record<keyof typeof ERRORS, string>> = {
   spendingLimit: LIMIT,
   accountLoad: "raise its limit on load",
   databaseFull: RUNBOOK,
+  accountFull: RUNBOOK,
   rowsWritten: QUOTA,
   rowsRead: QUOTA,
   objectRequests: QUOTA,

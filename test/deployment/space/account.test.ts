@@ -103,6 +103,18 @@ describe.each([
     }));
 });
 
+test("an idle cluster stops saying that writes are refused once the account has space", () =>
+  withCluster(ONE, async (cluster) => {
+    const lift = await fillAccount(cluster);
+    await expect(refusal(cluster)).rejects.toMatchObject(FULL);
+    lift();
+    for (let round = 0; round < 2; round++) {
+      await cluster.time.pass(600_000);
+      await cluster.deployment.cron();
+    }
+    expect((await runCli(cluster, ["status"])).stdout).toMatch(/^health +healthy/);
+  }));
+
 test("the leader names the account if only a follower has met its limit", () =>
   withCluster(THREE, async (cluster) => {
     await writeFiles(cluster, 20);

@@ -77,6 +77,14 @@ test("every kind of write to a new tenant is refused and counted, and none to a 
     await tenant.purge({ all: true });
   }));
 
+test("both cures that the refusal of a new tenant names work", () =>
+  withTenants(async ({ deployment, halo }) => {
+    await expect(halo.namespace("new").set("k", 1)).rejects.toThrow(/a prefix of the key, or list this namespace/);
+    await halo.set("new:k", 1);
+    deployment.deploy({ HALO_NAMESPACES: '{"new": {}}' });
+    await halo.namespace("new").set("k", 1);
+  }));
+
 test("the KV interface and the adapters can begin to store, but not for a new tenant", () =>
   withTenants(async ({ deployment }) => {
     const halo = deployment.client({ retry: { attemptsMax: 1 } });

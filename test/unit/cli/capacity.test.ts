@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { checkCapacity } from "../../../cli/doctor/capacity.ts";
 import { END_USER_SHARE, KEPT_WARN_SHARE } from "../../../common/keys/budget.ts";
 import { capacityOf } from "../../../durable/shard/telemetry/capacity.ts";
-import type { Capacity } from "../../../durable/wire/status.ts";
+import type { Capacity, Refusing } from "../../../durable/wire/status.ts";
 import { THRESHOLDS } from "../../../routing/autopilot/thresholds.ts";
 import type { ReplicaView, ShardView } from "../../../worker/admin/admin-schemas.ts";
 import { verdictOf } from "../../../worker/admin/verdict.ts";
@@ -16,6 +16,8 @@ const FULL_CACHE: Capacity = { usedBytes: 980, keptBytes: 0, budgetBytes: 1_000,
 const viewWith = (second: Partial<ShardView>) =>
   clusterView({ shards: [shardView(), shardView({ shard: 1, ...second })] });
 const holding = (changed: Partial<Capacity>) => viewWith({ capacity: { ...FULL_CACHE, ...changed } });
+const refusing = (limit: Omit<Refusing, "isCertain"> & Partial<Refusing>) =>
+  holding({ keptBytes: 990, refusing: { isCertain: true, ...limit } });
 const withReplica = (changed: Partial<ReplicaView>) =>
   viewWith({ replicas: [replicaView(), replicaView({ replica: 1 }), replicaView({ replica: 2, ...changed })] });
 
@@ -48,6 +50,28 @@ test.each([
     clusterView({ accountStorage: { usedBytes: 3.75e9, limitBytes: 5e9 } }),
   ],
   ["80 % of this home's part", "Workers Paid", clusterView({ accountStorage: { usedBytes: 2e9, limitBytes: 2.5e9 } })],
+  [
+    "fills at most 80 % of the storage",
+    "add room",
+    viewWith({ capacity: { ...FULL_CACHE, keptBytes: 800 }, isUpperBound: true }),
+  ],
+  ["writes are being refused, because the storage", "add room", refusing({ limit: "budget" })],
+  [
+    "writes may be refused, because the storage is full unless",
+    "add room",
+    refusing({ limit: "budget", isCertain: false }),
+  ],
+  ["writes of end users are being refused", "add room", refusing({ limit: "budget", isEndUsers: true })],
+  [
+    'refused, because the quota of "a"',
+    "quotaBytesPerShard",
+    holding({ refusing: { limit: "quota", namespace: "a", isCertain: true } }),
+  ],
+  [
+    "locks and rate limits",
+    "wait until they expire",
+    holding({ refusing: { limit: "pinned", namespace: "a", isCertain: true } }),
+  ],
   ["database is full", "free storage", withReplica({ databaseFull: true })],
 ])("the verdict and `doctor` both say: %s", (text, advice, view) => {
   const problem = { text: expect.stringContaining(text), advice: expect.stringContaining(advice) };
@@ -70,6 +94,19 @@ test.each([
   const moves = { pending: [{ from, to: 2, epoch: 1, slots: 8 }], cancelled: [] };
   expect(checkCapacity({ ...holding({ keptBytes: 800 }), moves })).toMatchObject([
     { advice: expect.stringContaining(advice) },
+  ]);
+});
+
+test("a refusal comes before a warning, and names the shard that certainly refuses", () => {
+  const full = (isCertain: boolean): Capacity => ({
+    ...FULL_CACHE,
+    keptBytes: 800,
+    refusing: { limit: "quota", namespace: "a", isCertain },
+  });
+  const shards = [shardView({ capacity: full(false) }), shardView({ shard: 1, capacity: full(true) })];
+  expect(checkCapacity(clusterView({ shards }))).toMatchObject([
+    { text: expect.stringMatching(/^in shard 1, writes are being refused/) },
+    { text: expect.stringContaining("80 % of the storage") },
   ]);
 });
 

@@ -210,6 +210,9 @@ test.each([
     const refusal = { status: "full", reason: expect.stringContaining("enlarge the volume") };
     expect(shard.write(put("mine", { isEndUser: true }))).toMatchObject(given.isRefused ? refusal : STORED);
     expect(shard.write(put("theirs"))).toMatchObject(STORED);
+    // Follows the advice, and doubles the volume.
+    shard.volumeShare /= 2;
+    expect(shard.write(put("mine again", { isEndUser: true }))).toMatchObject(STORED);
   },
 );
 
@@ -261,6 +264,12 @@ test.each([
   ["one large hash tag", {}, { isDivisible: false, shards: 2 }, ["hash tags", "HALO_STORAGE_BYTES_MAX"]],
   ["the same in one shard", {}, { isDivisible: false }, ["hash tags", "HALO_SHARDS", "HALO_STORAGE_BYTES_MAX"]],
   ["the same on a plan for one shard", { ...FREE, shardsOnPlan: 1 }, { isDivisible: false }, ["HALO_PLAN"]],
+  [
+    "slots that are not counted",
+    {},
+    { isDivisible: undefined },
+    ["HALO_SHARDS", "hash tags", "HALO_STORAGE_BYTES_MAX"],
+  ],
   ["the container", {}, { hasVolume: true }, ["HALO_SHARDS", "HALO_STORAGE_BYTES_MAX", "volume"]],
 ])("the cure for %s names only what helps", (_, options, shape, expected) => {
   const cure = budgetCure(

@@ -78,6 +78,11 @@ export async function readTopology({ admin, topology, timers }: EdgeDeps): Promi
   return document === undefined || document.epoch < topology.view.epoch ? topology.view : new TopologyView(document);
 }
 
+/** The field of that name in the views. The figures of an earlier release may always include dead rows. */
+export function isUpperBound({ mayHaveDeadRows = true }: ReplicaStatus): true | undefined {
+  return mayHaveDeadRows || undefined;
+}
+
 /** Returns the addresses of all replicas that the topology lists. */
 export function addressesIn({ shards }: TopologyView): readonly ReplicaAddress[] {
   return shards.flatMap(({ shard, replicas }) => replicas.map((placed) => ({ ...placed, shard })));
@@ -204,6 +209,7 @@ function shardViewOf(
     keys: best?.keys ?? 0,
     bytes: best?.bytes ?? 0,
     capacity: best?.capacity,
+    isUpperBound: best && isUpperBound(best),
     standby: standbyAmong(statuses),
     replicas: replicas.map((placed) => replicaViewOf(shard, placed, reports.get(placed.name), leader, failures)),
   };
@@ -270,6 +276,7 @@ function replicaViewOf(
     format: report.format,
     logBytes: report.logBytes,
     bytes: report.bytes,
+    isUpperBound: isUpperBound(report),
     quiesced: report.quiesced,
     leaseRemainingMs: report.leaseRemainingMs,
     counters: report.counters,
