@@ -29,7 +29,7 @@ export interface Lack {
   readonly missingBytes: number;
 }
 
-export function totalOf({ data, record, pinned, counter, shortening }: Added): number {
+function totalOf({ data, record, pinned, counter, shortening }: Added): number {
   return data + record + pinned + counter + shortening;
 }
 

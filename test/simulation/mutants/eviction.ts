@@ -47,8 +47,8 @@ export const EVICTION: readonly Mutant[] = [
     name: "evictable-count-lost-at-restart",
     mistake: "a replica that starts from a checkpoint counts no evictable keys",
     file: "durable/store/state/usage.ts",
-    find: "{ keys, bytes, pinnedBytes, evictableBytes, evictableKeys, recordBytes, recordHours, owner },",
-    replace: "{ keys, bytes, pinnedBytes, evictableBytes, evictableKeys: 0, recordBytes, recordHours, owner },",
+    find: "{ keys, bytes, pinnedBytes, evictableBytes, evictableKeys, recordBytes, recordHours, owner }",
+    replace: "{ keys, bytes, pinnedBytes, evictableBytes, evictableKeys: 0, recordBytes, recordHours, owner }",
     workload: "reshard",
   },
 ];

@@ -96,7 +96,7 @@ export async function requestIdOf(headers: Headers, content: unknown): Promise<P
  * Hashes everything that decides what the write does, as SHA-256 in hexadecimal. For a value in parts, `digest` is the
  * value's digest.
  */
-export async function fingerprintOf(mutation: KeyMutation, digest?: string | undefined): Promise<string> {
+async function fingerprintOf(mutation: KeyMutation, digest?: string | undefined): Promise<string> {
   // The encoding of the log is complete and deterministic, so equal writes have equal bytes. Only the id of an upload
   // differs between retries, so the digest of the value replaces it.
   const comparable =
