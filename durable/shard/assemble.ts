@@ -89,7 +89,7 @@ export function assembleReplica(
       }
       if (entry.kind === "batch") ports.inspector?.batchApplied(store);
       parts.journal.applied(entry.index, entry.kind === "batch");
-      if (store.usage.bytes > bytesBefore) parts.collector.grew(entry.term, bytesBefore);
+      if (entry.kind === "batch") parts.collector.applied(entry.term, bytesBefore);
       parts.states.applied(entry.index);
       parts.checkpoints.applied(entry.index, parts.memory?.update());
     },

@@ -1,4 +1,4 @@
-// Pure. The parts without a value that a leader has found, and has to keep for their grace time
+// Pure. The parts without a value that a leader knows, and has to keep for their grace time
 // (maintenance/orphans.ts). Their bytes are space that is about to return, and a write that needs it may take it at once.
 
 import { invariant } from "../../../common/invariant.ts";
@@ -10,7 +10,7 @@ export const ORPHANS_MAX = 1_024;
 
 export interface Orphan {
   readonly slot: number;
-  /** The part's version, or 0 if its value was just evicted. The lowest go first. */
+  /** The version of the part or its value. The lowest go first. */
   readonly version: number;
   /** The grace time starts here: by this time at the latest, no value named the part. */
   readonly unnamedMs: number;

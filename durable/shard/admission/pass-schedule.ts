@@ -29,7 +29,7 @@ export const PASS_PAUSE_MS = 60_000;
 /** Pause between two passes while memory for purges is short, or writes are refused because of slots that have left. */
 export const SHORT_PAUSE_MS = 1_000;
 /** How long a recount is put off if the pace allows none. */
-export const RECOUNT_DELAY_MS = 45_000;
+const RECOUNT_DELAY_MS = 45_000;
 /** The debt, in passes, that is allowed after a caller has made room. Its next write should find that room. */
 const REMOVAL_CREDIT = 2;
 

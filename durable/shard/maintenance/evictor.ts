@@ -7,20 +7,17 @@ import type { EntryHead } from "../../store/model/entry.ts";
 import type { Excess } from "../admission/occupancy.ts";
 import type { Ports } from "../host/replica-options.ts";
 import type { Services } from "../mechanisms/services.ts";
-import type { Orphans } from "./orphans.ts";
 
 type EvictorDeps = Ports<"evictionStarted"> & Services<"store" | "admission" | "eviction" | "locks" | "passes">;
 
 export class Evictor {
   readonly #deps: EvictorDeps;
-  readonly #orphans: Orphans;
   /** The limits for which this instance has reported eviction. A full cache evicts all the time, so once is enough. */
   readonly #reportedLimits = new Set<string>();
   #overLimit: readonly string[] = [];
 
-  constructor(deps: EvictorDeps, orphans: Orphans) {
+  constructor(deps: EvictorDeps) {
     this.#deps = deps;
-    this.#orphans = orphans;
   }
 
   /** The namespaces above their quota, and ALL_NAMESPACES if the shard is above its budget. */
@@ -70,7 +67,6 @@ export class Evictor {
       const order = isAnonymousNamespace(namespace) ? "age" : "use";
       for (const row of eviction.victims(rows, { revision, keys }, bytes, order)) chosen.add(row);
     }
-    for (const row of chosen) this.#orphans.evicted(row);
     if (chosen.size > 0) this.#report();
     return [...chosen];
   }

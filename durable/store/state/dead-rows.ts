@@ -7,7 +7,7 @@
 
 import { parsePartKey } from "../../../common/keys/keyspace.ts";
 import { PART_BYTES_MAX } from "../../../common/keys/limits.ts";
-import type { DeadRowsState, Entry, StoredRow } from "../model/entry.ts";
+import type { DeadRowsState, Entry } from "../model/entry.ts";
 import type { ShardMetadata } from "./shard-metadata.ts";
 import type { UsageCounter } from "./usage.ts";
 
@@ -72,12 +72,10 @@ export class DeadRows {
     else if (!this.#uploads.has(upload)) this.noteEnd(clockMs);
   }
 
-  /** `entry` is written in place of `present`. */
-  noteWrite(entry: Entry, present: StoredRow | undefined, clockMs: number): void {
+  noteWrite(entry: Entry, clockMs: number): void {
     if (entry.expiresMs !== undefined) this.noteEnd(entry.expiresMs);
     const upload = entry.extras?.parts?.upload;
     if (upload !== undefined) this.#uploads.delete(upload);
-    if ((present?.extras?.parts?.upload ?? upload) !== upload) this.noteRemoval();
     const part = parsePartKey(entry.key);
     if (part !== undefined) this.noteUpload(part.upload, clockMs);
   }

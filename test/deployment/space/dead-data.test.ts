@@ -146,10 +146,11 @@ describe("a woken shard", () => {
 });
 
 describe("a woken shard that really is full", () => {
-  /** Lowers the quota of the namespace below its size. */
+  /** Lowers the quota of the namespace below its size. Another value expires, so the shard cannot answer from its counters. */
   function whenFull(namespace: string, work: (cluster: Cluster) => Promise<void>, rows = 20): Promise<void> {
     return withCluster({ HALO_SHARDS: "1" }, async (cluster) => {
       await cluster.halo.namespace(namespace).setMany(entriesOf("live", rows, 20_000 / rows), { ttlMs: 9 * HOUR_MS });
+      await cluster.halo.set("brief", 1, SHORT);
       cluster.deployment.deploy({ HALO_NAMESPACES: withQuota(namespace, 10_000).HALO_NAMESPACES });
       await cluster.time.pass(HOUR_MS);
       await work(cluster);

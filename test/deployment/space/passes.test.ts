@@ -71,14 +71,21 @@ test.for([
   }),
 );
 
-test("a job replaces large values beside a full cache", () =>
+test.for([
+  ["a full cache", true],
+  ["kept values", false],
+] as const)("a job replaces large values beside %s, and no write fails for their old parts", ([, evictable]) =>
   withCluster({ ...SMALL, HALO_STORAGE_BYTES_MAX: `${2 ** 26}` }, async ({ halo, time }) => {
     for (const at of range(6)) await halo.set(`report:${at}`, new Uint8Array(4 * MB), bytes);
-    for (const at of range(36)) await halo.set(`page:${at}`, new Uint8Array(MB), bytes, { evictable: true });
+    for (const at of range(36)) await halo.set(`page:${at}`, new Uint8Array(MB), bytes, { evictable });
     await time.pass(60_000);
-    for (const at of range(12)) await halo.set(`report:${at % 6}`, new Uint8Array(4 * MB).fill(at), bytes);
+    for (const at of range(12)) {
+      await halo.set(`report:${at % 6}`, new Uint8Array(4 * MB).fill(at), bytes);
+      await halo.set(`session:${at}`, "Ada");
+    }
     expect((await halo.get("report:5", bytes))?.[0]).toBe(11);
-  }));
+  }),
+);
 
 test("a full quota says so after a compaction has met the parts of a replaced value", () =>
   withCluster({ ...SMALL, HALO_NAMESPACES: '{"files":{"quotaBytesPerShard":12000000}}' }, async (cluster) => {
@@ -121,7 +128,7 @@ describe.for(["1", "3"])("a recount with %s replicas", (HALO_REPLICAS) => {
     withCluster(settings, async (cluster) => {
       const { deployment, halo, operator, time } = cluster;
       const check = () => time.pass(CHECK_MS).then(() => deployment.cron());
-      const terms = async () => (await operator.shards()).flatMap(({ replicas }) => replicas.map(({ term }) => term));
+      const terms = async () => (await operator.status("halo:halo:s0:r0:g1")).term;
       await useUpQuota(halo.namespace("sessions"), 3.5 * CHECK_MS);
       await check();
       const before = await terms();

@@ -69,7 +69,7 @@ async function reportedNeeds(rate: number, shardsAt: (now: number) => number): P
     ports: { timers: { now: () => now }, ownership: { lists: () => true, slotsOf } },
   };
   const autopilot = { range: { min: 1, max: 64 }, thresholds: THRESHOLDS, report };
-  const reporter = new DemandReporter(deps as never, autopilot, undefined as never);
+  const reporter = new DemandReporter(deps as never, autopilot);
   for (let call = 0; now < 6 * THRESHOLDS.windowMs; now += (1_000 * shardsAt(now)) / rate) {
     reporter.noteCall({}, call++ % slotsOf());
     // Lets the Directory's reply arrive.

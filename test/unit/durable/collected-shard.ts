@@ -82,6 +82,7 @@ export class CollectedShard {
     };
     const context = parts as unknown as ConstructorParameters<typeof Admission>[0] &
       ConstructorParameters<typeof FillLeases>[0] &
+      ConstructorParameters<typeof Removals>[0] &
       ConstructorParameters<typeof GarbageCollector>[0];
     this.admission = new Admission(context);
     this.fills = new FillLeases({ ...context, purgeBarriers: { raised: () => [] } });
@@ -122,7 +123,10 @@ export class CollectedShard {
 
   /** Applies what was proposed. */
   commit(): void {
-    for (const batch of this.log.splice(0)) this.store.apply(batch);
+    for (const batch of this.log.splice(0)) {
+      this.store.apply(batch);
+      this.collector.applied(this.core.status.term, this.store.usage.bytes);
+    }
     this.core.status.appliedIndex = this.core.status.lastIndex;
   }
 

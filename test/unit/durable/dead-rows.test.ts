@@ -63,7 +63,7 @@ test("race: whatever happens during a pass, the notes know of each dead row, and
         else if (typeof step === "string") shard[step]();
         else if ("passMs" in step) shard.nowMs += step.passMs;
         else {
-          shard.core.propose("batch", encodeBatch({ stampMs: shard.nowMs, mutations: Object.values(step)[0] }), 0, {
+          shard.core.propose("batch", encodeBatch({ stampMs: shard.nowMs, mutations: Object.values(step).flat() }), 0, {
             isClients: true,
           });
           if ("write" in step) shard.commit();

@@ -110,7 +110,7 @@ describe("the parts of a large value", () => {
     shard.apply(ending);
     for (const isKept of [true, true, false]) {
       shard.collector.leadershipChanged();
-      shard.write(stage("u2"));
+      expect(shard.write(put("huge", { value: new Uint8Array(2 * PART_BYTES) }))).toHaveProperty("status");
       shard.settle();
       expect(hasPart(shard, "u1")).toBe(isKept);
       expect(shard.store.read(BIG.slot, BIG.key, shard.nowMs)).toBeUndefined();
@@ -166,9 +166,9 @@ test("growth gives a quiescent leader turns until its pass has ended, unless it 
   shard.checkpoint();
   shard.nowMs += 1;
   const dueMs = () => shard.collector.nextTurnMs(shard.nowMs);
-  shard.collector.grew(1, 0);
+  shard.collector.applied(1, 0);
   expect(dueMs()).toBe(NEVER);
-  shard.collector.grew(2, 0);
+  shard.collector.applied(2, 0);
   for (let turns = 0; turns < 10 && dueMs() < NEVER; turns++, shard.commit()) shard.turn();
   expect([shard.has("dead"), dueMs()]).toEqual([false, NEVER]);
 });
