@@ -121,7 +121,7 @@ export async function recordCluster(cluster: Cluster): Promise<Golden> {
   for (const name of namespaces) values[name] = await valuesIn(halo.namespace(name));
   const exported = entriesIn(await operator.export());
   await purgeAll(halo.namespace("recent-purges"));
-  await repeatPurges(halo.namespace("recent-purges"));
+  await repeatPurges(cluster);
   deployment.onCall = (call) => (isStep(call.args, "finish") ? new Promise(() => {}) : undefined);
   await transact(halo.namespace(OPEN_TRANSACTION));
   await time.pass(100);
@@ -179,10 +179,15 @@ async function purgeAll(halo: Halo): Promise<void> {
   await halo.purge({ all: true });
 }
 
-/** A purge whose idempotency key is known finds no barrier, and so purges the evictable values again. */
-async function repeatPurges(halo: Halo): Promise<void> {
-  for (const soft of [false, false, true, true])
-    await halo.purge({ keys: KEYS, tags: ["user:Ada"], soft }, { idempotencyKey: "repeated" });
+/** After a restart, a purge whose idempotency key is known finds no barrier, and so purges the evictable values again. */
+async function repeatPurges({ deployment, halo: root }: Cluster): Promise<void> {
+  const halo = root.namespace("recent-purges");
+  for (const soft of [false, true]) {
+    const purge = () => halo.purge({ keys: KEYS, tags: ["user:Ada"], soft }, { idempotencyKey: `repeated-${soft}` });
+    await purge();
+    deployment.deploy();
+    await purge();
+  }
 }
 
 /** The remembered outcome of this transaction says that an extension of the lifetime is due. */
