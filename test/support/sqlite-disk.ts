@@ -24,6 +24,8 @@ export class SqliteDisk {
   onStatement: (query: string, bindings: readonly SqlValue[]) => void = () => {};
   /** Called before the first write of each turn. */
   onTurn: () => void = () => {};
+  /** The rows that queries of its instances have returned. */
+  rowsRead = 0;
   readonly #db: DatabaseSync;
   readonly #statements = new Map<string, { readonly statement: StatementSync; readonly hasRows: boolean }>();
   /** The instance that may use the disk, counted from 1. */
@@ -42,25 +44,28 @@ export class SqliteDisk {
   open(onSuperseded = () => {}): SqlPort {
     this.#instance += 1;
     const instance = this.#instance;
-    return this.#port(() => {
+    const check = () => {
       if (instance === this.#instance) return;
       onSuperseded();
       throw new StorageGoneError("this instance has been superseded");
-    });
+    };
+    return this.#port(check, true);
   }
 
   /** Storage through which a test reads, without superseding the instance. */
   observe(): SqlPort {
-    return this.#port(() => {});
+    return this.#port(() => {}, false);
   }
 
-  #port(check: () => void): SqlPort {
+  #port(check: () => void, countsRows: boolean): SqlPort {
     const disk = this;
     return {
       sql: {
         exec<R extends Row>(query: string, ...bindings: SqlValue[]) {
           check();
-          return disk.#exec<R>(query, bindings);
+          const cursor = disk.#exec<R>(query, bindings);
+          if (countsRows) disk.rowsRead += cursor.rowsRead;
+          return cursor;
         },
         get databaseSize() {
           check();

@@ -22,6 +22,18 @@ const SCALED_DOWN: readonly Edit[] = [
   ["options.schedule ?? COMPACTION_SCHEDULE", "{ periodMs: 2e3, retryMs: 8e3, keepLogMs: 1e3 }"],
 ];
 
+/** A run with small values has a 64th of the smallest real budget, and of a part of a large value. */
+export const SMALL_BUDGET_BYTES = 2 ** 20;
+export const SMALL_PART_BYTES = 2 ** 14;
+
+const SMALL_VALUES: readonly Edit[] = [
+  ["VALUE_BYTES_MAX = 1024 * 1024", `VALUE_BYTES_MAX = ${SMALL_PART_BYTES}`],
+  ["OVERDRAFT_BYTES = 8 * 1024 * 1024", `OVERDRAFT_BYTES = ${8 * SMALL_PART_BYTES}`],
+  ["NAMESPACE_OUTCOME_BYTES_MIN = 1024 * 1024", `NAMESPACE_OUTCOME_BYTES_MIN = ${SMALL_PART_BYTES}`],
+  // A pass over a few hundred rows then takes long enough to delay a write.
+  ["SLICE_ROWS = 256", "SLICE_ROWS = 16"],
+];
+
 /** The relays of a region in a run with low thresholds for crowds. An edge needs a second one if the first is slow. */
 export const FEW_RELAYS = 2;
 /** In such a run, this many calls in this second and the last make a key crowded, even from one isolate. */
@@ -54,15 +66,20 @@ const SMALL_CROWDS: readonly Edit[] = [
 interface Thresholds {
   readonly isScaledDown: boolean;
   readonly hasSmallCrowds: boolean;
+  readonly hasSmallValues?: boolean;
 }
 
-const releases = new Map<string, Release>([["false false false", THIS_RELEASE]]);
+const releases = new Map<string, Release>([["false false false false", THIS_RELEASE]]);
 
-export function releaseOf({ isScaledDown, hasSmallCrowds }: Thresholds, isNext: boolean): Release {
-  const name = `${isScaledDown} ${hasSmallCrowds} ${isNext}`;
+export function releaseOf(
+  { isScaledDown, hasSmallCrowds, hasSmallValues = false }: Thresholds,
+  isNext: boolean,
+): Release {
+  const name = `${isScaledDown} ${hasSmallCrowds} ${hasSmallValues} ${isNext}`;
   const edits = [
     ...(isScaledDown ? SCALED_DOWN : []),
     ...(hasSmallCrowds ? SMALL_CROWDS : []),
+    ...(hasSmallValues ? SMALL_VALUES : []),
     ...(isNext ? NEXT_RELEASE_EDITS : []),
   ];
   const release = releases.get(name) ?? releaseWith(...edits);

@@ -66,6 +66,13 @@ export const RULES = [
   "a kept value stays while its namespace evicts",
   "only kept data refuses a write",
   "getOrSet succeeds, with or without space",
+  "a repeat gets the first answer",
+  "a full limit has a reserve",
+  "a write that adds no data succeeds",
+  "repeated refusals are quick and cheap",
+  "a write ends with success or 507",
+  "a 507 has a true reason",
+  "kept data gets the rest of a volume",
   "removed data leaves every row",
   "a live marker is read",
 ] as const;

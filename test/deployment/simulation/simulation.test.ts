@@ -10,6 +10,9 @@ import { judgedCalls, judgedTable, RULES } from "./rules.ts";
 import { type RunReport, simulateDeployment } from "./simulation.ts";
 
 const SEEDS = 100;
+/** No drawn seed of the batch fills a storage budget. With these, `capacity` runs a full shop: in a budget, and in a quota. */
+const SHOP_SEEDS = [25, 29, 54];
+const SHOP_OPTIONS = { workloads: ["capacity"] } as const;
 
 const reports = new Map<number, RunReport>();
 
@@ -19,14 +22,29 @@ async function reportOf(seed: number): Promise<RunReport> {
   return report;
 }
 
+const shopReports = new Map<number, RunReport>();
+
+async function shopReportOf(seed: number): Promise<RunReport> {
+  const report = shopReports.get(seed) ?? (await simulateDeployment(seed, SHOP_OPTIONS));
+  shopReports.set(seed, report);
+  return report;
+}
+
 // The short run has one calm seed, and one with faults.
 test.for(IS_FULL_EFFORT ? sweepBelow(SEEDS) : [0, 40])("seed %i keeps every promise", async (seed) => {
   const report = await reportOf(seed);
   expect(report.failures.length, failureText(report)).toBe(0);
 });
 
+test.runIf(IS_FULL_EFFORT).for(SHOP_SEEDS)("the full shop of seed %i keeps every promise", async (seed) => {
+  const report = await shopReportOf(seed);
+  expect(report.failures.length, failureText(report, SHOP_OPTIONS)).toBe(0);
+  expect(judgedCalls([report])["a full limit has a reserve"]).toBeGreaterThan(0);
+});
+
 test.runIf(IS_FULL_EFFORT)("each main rule judges some calls of the batch", async () => {
   for (const seed of sweepBelow(SEEDS)) await reportOf(seed);
+  for (const seed of SHOP_SEEDS) await shopReportOf(seed);
   // Few seeds of the batch read across slot moves. In this one, a list that vouches for a departed slot breaks a bound.
   const options = { workloads: ["hits"], faults: ["resize"] } as const;
   const acrossMoves = await simulateDeployment(4, options);
@@ -35,7 +53,7 @@ test.runIf(IS_FULL_EFFORT)("each main rule judges some calls of the batch", asyn
   const pages = { workloads: ["responses"] } as const;
   const withHeads = await simulateDeployment(13, pages);
   expect(withHeads.failures.length, failureText(withHeads, pages)).toBe(0);
-  const judged = judgedCalls([...reports.values(), acrossMoves, withHeads]);
+  const judged = judgedCalls([...reports.values(), ...shopReports.values(), acrossMoves, withHeads]);
   // Vitest hides what a passing test writes to the console.
   process.stdout.write(`${judgedTable(judged)}\n`);
   expect(RULES.filter((rule) => judged[rule] === 0)).toEqual([]);

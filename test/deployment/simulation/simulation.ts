@@ -194,7 +194,7 @@ function describe(world: World, workloads: readonly string[], kinds: readonly Fa
   return [
     `workloads: ${workloads.join(", ")}; faults: ${kinds.join(", ") || "none"}; lost calls end after ${world.deployment.infrastructure.hangMs} ms`,
     `edges: ${world.edges.map(({ machine, connection }) => `${machine} (${connection})`).join(", ")}`,
-    `settings: ${settings.join(" ")}; clock skew: ${world.skewMs} ms${world.isScaledDown ? "; scaled down" : ""}${world.hasSmallCrowds ? "; small crowds" : ""}`,
+    `settings: ${settings.join(" ")}; clock skew: ${world.skewMs} ms${world.isScaledDown ? "; scaled down" : ""}${world.hasSmallCrowds ? "; small crowds" : ""}${world.hasSmallValues ? "; small values" : ""}`,
   ].join("\n");
 }
 

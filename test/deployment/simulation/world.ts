@@ -45,6 +45,8 @@ export class World {
   readonly isScaledDown: boolean;
   /** Whether a few calls send the reads of a key to relays. See releases.ts. */
   readonly hasSmallCrowds: boolean;
+  /** Whether large values and the reserves of a budget are scaled down too. See releases.ts. A workload may set this. */
+  hasSmallValues = false;
   /** Each machine's clock is ahead of `nowMs` by up to this much. */
   skewMs: number;
   readonly topologies: Topologies;

@@ -5,6 +5,7 @@ import { BATCHES } from "./batches.ts";
 import { COMPACTION } from "./compaction.ts";
 import { EDGE_HITS } from "./edge-hits.ts";
 import { EVICTION } from "./eviction.ts";
+import { FULL_LIMITS } from "./full-limits.ts";
 import { IDEMPOTENCY } from "./idempotency.ts";
 import { LEADER_LEASES } from "./leader-leases.ts";
 import { MEMBERSHIP } from "./membership.ts";
@@ -37,6 +38,7 @@ export const MUTANTS_BY_PROTOCOL: Readonly<Record<string, readonly Mutant[]>> = 
   Recovery: RECOVERY,
   "Storage limits": STORAGE_LIMITS,
   Eviction: EVICTION,
+  "Full limits": FULL_LIMITS,
   "Periodic compaction": COMPACTION,
 };
 
