@@ -9,9 +9,9 @@ export const FULL_LIMITS: readonly Mutant[] = [
   {
     name: "chosen-key-gives-way",
     mistake: "ordinary writes displace the idempotency record of a key that the application has chosen",
-    file: "durable/store/commands/table.ts",
-    find: 'return idempotency?.retention === "kept";',
-    replace: "return idempotency === null;",
+    file: "worker/v1/kv/idempotency.ts",
+    find: 'actsTwice(mutation) ? "kept" : undefined',
+    replace: "undefined",
     deployment,
   },
   {

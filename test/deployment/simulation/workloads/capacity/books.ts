@@ -153,7 +153,10 @@ export class Books {
   #judgeVolume({ call, effect, isOnlyEvictable, keptBytes }: Write): void {
     if (!this.volumeFull.some(({ fromMs, untilMs }) => fromMs < call.startMs && untilMs > call.endMs)) return;
     if (isOnlyEvictable && effect !== "batch" && call.outcome === "ok") this.report("a cache fills the volume", call);
-    if (keptBytes > 0 && call.outcome === "ok") this.#world.judged("kept data gets the rest of a volume");
+    if (keptBytes === 0) return;
+    this.#world.judged("kept data gets the rest of a volume");
+    if (isFull(call) && /Durable Object is full|volume is nearly full/.test(`${call.error?.message}`))
+      this.report("a volume refuses kept data", call);
   }
 
   /** Returns whether a slot may have rows in a shard that has or gets the slot of `key`. */
