@@ -118,7 +118,7 @@ export class Books {
   #judgeEnd(write: Write): void {
     const { call, key, effect, isOnlyEvictable } = write;
     // The edge's calls are not scaled down, so a batch brings a shard more parts' worth of bytes at once than a real one can.
-    const mustEnd = effect !== "batch";
+    const mustEnd = effect !== "batch" && !this.#mayLoseSpace(write);
     if (mustEnd) this.#world.judged("a write ends with success or 507");
     if (mustEnd && call.outcome !== "ok" && !isFull(call)) this.report("a write ends without success or 507", call);
     if (!isFull(call)) return;
@@ -128,6 +128,13 @@ export class Books {
     const bytes = this.keptBytesBeside(key, call.startMs - REMOVED_MS, call.endMs);
     if (bytes <= USABLE_SHARE * this.limitBytes)
       this.report("507 without a true reason", call, `${bytes} of ${this.limitBytes} bytes: ${call.error?.message}`);
+  }
+
+  /** An evictable write gets a retryable refusal while kept writes take the space that eviction frees (ARCHITECTURE.md). */
+  #mayLoseSpace({ call: { startMs, endMs }, isOnlyEvictable }: Write): boolean {
+    const takesSpace = ({ call, keptBytes }: Write) =>
+      keptBytes > 0 && call.outcome === "ok" && call.startMs <= endMs && call.endMs >= startMs;
+    return isOnlyEvictable === true && this.writes.some(takesSpace);
   }
 
   #judgeClaim(write: Write): void {
