@@ -8,10 +8,9 @@
 // 3. A write that only has to be sent again takes the later operations on its key with it. They would otherwise overtake it.
 
 import type { Conditions } from "./conditions.ts";
-import type { Lifetime } from "./lifetime.ts";
 
 /** The fields of an operation that decide its order. Only increments have the last four. */
-export interface Ordered extends Conditions, Lifetime {
+export interface Ordered extends Conditions {
   readonly kind: string;
   readonly key: string;
   readonly isFloat?: boolean | undefined;
@@ -55,18 +54,10 @@ export function sequencesOf(operations: readonly Ordered[]): Sequence[] {
 }
 
 /**
- * Increments commute only if they agree on these fields. The one that creates the counter chooses its start and its
- * lifetime, and an integer cannot be added to a fraction. Floats commute, although their order may change the rounding.
+ * Increments commute only if they agree on these fields. The one that creates the counter chooses its start, and an integer
+ * cannot be added to a fraction. The order may still change the rounding of floats, and whose lifetime a new counter gets.
  */
-const COUNTER_FIELDS: readonly (keyof Ordered)[] = [
-  "isFloat",
-  "initial",
-  "ttlMs",
-  "expiresAtMs",
-  "staleWhileRevalidateMs",
-  "staleIfErrorMs",
-  "slidingMs",
-];
+const COUNTER_FIELDS: readonly (keyof Ordered)[] = ["isFloat", "initial"];
 const CONDITIONS: readonly (keyof Conditions)[] = [
   "ifMatch",
   "ifNoneMatch",

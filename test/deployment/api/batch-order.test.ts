@@ -240,7 +240,7 @@ describe.for([
       }),
   );
 
-  test.for([{ max: "100" }, { ifExists: true }, { ttlMs: 3_600_000 }])(
+  test.for([{ max: "100" }, { ifExists: true }, { initial: "0" }])(
     "new increments with %j are overtaken by a redelivered one without that",
     (fields) =>
       withCluster(settings, async (cluster) => {

@@ -47,13 +47,13 @@ const writes = fc
 /** What the first attempt does with a write. A refused write lets later ones pass, and a postponed one does not. */
 const fates = fc.constantFrom("runs", "runs", "refused", "postponed");
 
-/** Returns the value and the lifetime of each key after these writes. */
-function stateAfter(mutations: readonly KeyMutation[]): unknown[] {
+/** Returns the value of each key after these writes, and its lifetime unless the first of several increments chooses that. */
+function stateAfter(mutations: readonly KeyMutation[], hasOneLifetime: boolean): unknown[] {
   const store = new Store(new CheckpointTable(), EMPTY_STORE_STATE, { cacheBytesMax: 0 });
   store.apply({ stampMs: 1_000, mutations });
   return KEYS.map((key) => {
     const { value, expiresMs, extras } = store.find(0, key) ?? {};
-    return { value: value && new TextDecoder().decode(value), expiresMs, extras };
+    return { value: value && new TextDecoder().decode(value), ...(hasOneLifetime && { expiresMs, extras }) };
   });
 }
 
@@ -71,7 +71,12 @@ test("a repeat of the writes that are not overtaken leaves what they would have 
     const first = operations.filter((_, at) => hasRun[at]);
     const repeated = operations.filter((_, at) => !hasRun[at] && !overtaken.includes(at));
     const inOrder = operations.filter((_, at) => !overtaken.includes(at));
-    expect(stateAfter([...earlier, ...first, ...repeated])).toEqual(stateAfter([...earlier, ...inOrder]));
+    const lifetimes = operations.flatMap((write) => {
+      if (write.kind !== "increment") return [];
+      return `${[write.ttlMs, write.expiresAtMs, write.slidingMs, write.staleWhileRevalidateMs, write.staleIfErrorMs]}`;
+    });
+    const after = (...mutations: KeyMutation[]) => stateAfter([...earlier, ...mutations], new Set(lifetimes).size < 2);
+    expect(after(...first, ...repeated)).toEqual(after(...inOrder));
     // A write is given up only if it was refused, and a later one of its key has run.
     for (const at of overtaken) {
       expect(batch[at]?.fate).toBe("refused");
@@ -94,8 +99,15 @@ test("increments that only add form no sequence, whatever else the batch has", (
   expect(sequencesOf([PLAIN, timed, removal, { ...PLAIN, ...OPTIONS[1] }, timed, removal, get])).toEqual([[2, 5]]);
 });
 
-// A new field fails here until the rule knows it. `clamps` does nothing without a bound.
-test.for(Object.keys({ ...increment.fields, ...CONDITIONS }).filter((field) => field !== "by" && field !== "clamps"))(
+/** These do not change the sum. `clamps` does nothing without a bound. */
+const HARMLESS = ["by", "clamps", "ttlMs", "expiresAtMs", "staleWhileRevalidateMs", "staleIfErrorMs", "slidingMs"];
+
+test.for(HARMLESS)("an increment with %s commutes with one without", (field) =>
+  expect(sequencesOf([PLAIN, { ...PLAIN, [field]: "1" }])).toEqual([]),
+);
+
+// A new field fails here until the rule knows it.
+test.for(Object.keys({ ...increment.fields, ...CONDITIONS }).filter((field) => !HARMLESS.includes(field)))(
   "an increment with %s does not commute with one without",
   (field) => expect(sequencesOf([PLAIN, { ...PLAIN, [field]: "1" }])).toEqual([[0, 1]]),
 );
