@@ -14,8 +14,8 @@ import { ByteSums } from "./byte-sums.ts";
 export class Growths {
   readonly #store: Store;
   /**
-   * By key: the size of the values that end users have in flight. An end user could otherwise send many transactions that
-   * read such a value, and their records would all be admitted as small ones.
+   * By key: the size of the values in flight. A caller could otherwise send many writes that
+   * return such a value, and their records would all be admitted as small ones.
    */
   readonly valuesInFlight = new ByteSums();
 
@@ -39,20 +39,23 @@ export class Growths {
 
   /** The size of the stored values that the outcome may contain. */
   #returnedBytes(write: KeyMutation): number {
-    if (write.kind !== "transaction")
-      return returnsValues(write) ? (this.#store.sizeOf(write.slot, write.key) ?? 0) : 0;
+    if (write.kind !== "transaction") return returnsValues(write) ? this.#valueBytesOf(write) : 0;
     let bytes = 0;
     for (const branch of [write.onSuccess, write.onFailure]) {
       // An operation also sees what the earlier ones of its branch have written.
       const written = new ByteSums();
       for (const one of branch) {
-        const { slot, key } = one;
-        if (returnsValues(one))
-          bytes += (this.#store.sizeOf(slot, key) ?? 0) + this.valuesInFlight.of(key) + written.of(key);
+        const { key } = one;
+        if (returnsValues(one)) bytes += this.#valueBytesOf(one) + written.of(key);
         for (const { valueBytes } of operationGrowths(one)) written.add(key, valueBytes);
       }
     }
     return bytes;
+  }
+
+  /** The most that the key's value can have when a write is applied. */
+  #valueBytesOf({ slot, key }: Pick<KeyMutation, "slot" | "key">): number {
+    return (this.#store.sizeOf(slot, key) ?? 0) + this.valuesInFlight.of(key);
   }
 }
 

@@ -45,6 +45,8 @@ export class Occupancy {
    * nothing would be evicted for it.
    */
   readonly #refusedBytes = new Map<string, number>();
+  /** The same for the budget. */
+  #refusedByBudget = 0;
   /** The kept bytes that writes in flight will add, at most. */
   readonly reserved = new ByteSums();
   /** The parts of `reserved` that are for kept idempotency records, and for locks and rate limits. */
@@ -122,6 +124,11 @@ export class Occupancy {
     this.#refusedBytes.set(namespace, Math.max(bytes, this.#refusedBytes.get(namespace) ?? 0));
   }
 
+  /** Like `awaitQuota`, for the budget. */
+  awaitBudget(bytes: number): void {
+    this.#refusedByBudget = Math.max(bytes, this.#refusedByBudget);
+  }
+
   /** Whether a write has found no space in the namespace's quota, and there is still none for it. */
   isQuotaAwaited(namespace: string): boolean {
     return this.#refusedBytes.has(namespace);
@@ -132,10 +139,13 @@ export class Occupancy {
     const { storageBytesMax } = this.#storage;
     const { usedBytes } = this;
     // Spares a shard with space the visit of every namespace, because this runs in each turn.
-    if (usedBytes <= evictionMarks(storageBytesMax, 0).stopBytes) return 0;
+    if (this.#refusedByBudget === 0 && usedBytes <= evictionMarks(storageBytesMax, 0).stopBytes) return 0;
     const keptBytes = usedBytes - this.#kept.evictableBytes;
     const { startBytes, stopBytes } = evictionMarks(storageBytesMax, keptBytes);
-    return usedBytes > (isUnderWay ? stopBytes : startBytes) ? usedBytes - stopBytes : 0;
+    const bytesMax = Math.max(keptBytes, storageBytesMax - this.#refusedByBudget);
+    if (usedBytes <= bytesMax) this.#refusedByBudget = 0;
+    const wantedBytes = this.#refusedByBudget === 0 ? 0 : usedBytes - bytesMax;
+    return Math.max(wantedBytes, usedBytes > (isUnderWay ? stopBytes : startBytes) ? usedBytes - stopBytes : 0);
   }
 
   /** The namespaces above their quota that have values to evict. `isUnderWay`: whether eviction has started. */

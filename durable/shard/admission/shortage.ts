@@ -188,6 +188,9 @@ export class Shortages {
   /** Returns the shortage of a limit that is full of kept data, unless the reserve covers the write. */
   #ofKept(growths: readonly Growth[], full: FullLimit, isEndUser: boolean): KeptShortage | undefined {
     if (isEndUser) return { kind: "kept", ...full, isForRecord: hasRecord(growths) };
+    // The visitors of an anonymous namespace could use up the reserve of the whole shard.
+    if (full.limit === "budget" && growths.some(({ key }) => isAnonymousNamespace(chargedNamespaceOf(key))))
+      return { kind: "kept", ...full };
     const { budgetBytes, kept, occupancy } = this.#deps;
     const { limit, namespace, missingBytes } = full;
     const added = { data: 0, record: 0, pinned: 0, counter: 0, shortening: 0 } satisfies Added;

@@ -1,0 +1,107 @@
+// A caller's flood uses up neither a limit nor its reserve, and loses no increment.
+
+import { expect, test } from "vitest";
+import { HaloFullError, text } from "../../../client/index.ts";
+import { ORIGIN, TOKEN, type Variables } from "../../support/platform/deployment.ts";
+import { type Cluster, withCluster } from "../../support/platform/fixture.ts";
+import { releaseWith } from "../../support/platform/isolate.ts";
+import { scoped, tokensVariable } from "../../unit/worker/access/tokens.ts";
+
+const USER = scoped("ada", { scopes: ["read", "write"], prefixes: ["ada:"] });
+const ONE = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off", ...tokensVariable(USER) };
+const SMALL = releaseWith(["STORAGE_BYTES_MIN = 64 * 1024 * 1024", "STORAGE_BYTES_MIN = 1024"]);
+const range = (length: number) => Array.from({ length }, (_, at) => at);
+const quota = (quotaBytesPerShard: number): Variables => ({
+  ...ONE,
+  HALO_NAMESPACES: JSON.stringify({ "": { quotaBytesPerShard } }),
+});
+const bytesOf = async ({ operator }: Cluster) => (await operator.shards()).reduce((sum, { bytes }) => sum + bytes, 0);
+const fits = (write: Promise<unknown>) =>
+  write.then(
+    () => true,
+    (error) => {
+      if (error instanceof HaloFullError) return false;
+      throw error;
+    },
+  );
+async function untilFull(write: (at: number) => Promise<unknown>) {
+  for (let at = 0; at < 3_000; at++) if (!(await fits(write(at)))) return at;
+  throw new Error("no write was refused");
+}
+async function post({ deployment }: Cluster, operations: readonly object[], token = TOKEN) {
+  const response = await deployment.fetch(`${ORIGIN}/v1/batch`, {
+    method: "POST",
+    headers: { Authorization: `Bearer ${token}`, "Content-Type": "application/json" },
+    body: JSON.stringify({ operations }),
+  });
+  const body = (await response.json()) as { results?: { status: number }[] };
+  return body.results?.map(({ status }) => status) ?? [response.status];
+}
+
+test("refused takes of the documented budget recipe neither fill the namespace nor end the limit", () =>
+  withCluster(quota(100_000), async (cluster) => {
+    const { halo } = cluster;
+    let allowed = 0;
+    for (const _ of range(560)) {
+      const result = await halo.rateLimit(
+        "tokens:ada",
+        { limit: 5, windowMs: 3_600_000 },
+        { idempotencyKey: crypto.randomUUID(), onUnavailable: "allow" },
+      );
+      if (result.allowed) allowed++;
+    }
+    const found = {
+      allowed,
+      bytes: await bytesOf(cluster),
+      set: await fits(halo.set("a", 1)),
+      payment: await fits(
+        halo.rateLimit("tokens:bob", { limit: 5, windowMs: 3_600_000 }, { idempotencyKey: crypto.randomUUID() }),
+      ),
+    };
+    expect(found).toMatchObject({ allowed: 5, set: true, payment: true });
+  }));
+
+test("an end user's batch of evictable writes that return the previous value stays within the share", () =>
+  withCluster(quota(1_000_000), async (cluster) => {
+    await cluster.halo.increment("paid");
+    const statuses = await post(
+      cluster,
+      range(40).map((at) => ({
+        op: "set",
+        key: "ada:k",
+        value: { text: "x".repeat(100_000) },
+        evictable: true,
+        returnPrevious: true,
+        idempotencyKey: `${at}`,
+      })),
+      USER.token,
+    );
+    expect(new Set(statuses)).toContain(507);
+    expect(await bytesOf(cluster)).toBeLessThanOrEqual(900_000);
+  }));
+
+test("a flood in an anonymous namespace leaves the application's limits their reserve", () =>
+  // In proportion to the defaults: 1 GiB, 16 MiB for anonymous limits, steps of 4 MiB.
+  withCluster(
+    { ...ONE, HALO_STORAGE_BYTES_MAX: "200000", HALO_NAMESPACES: '{"anon.limits": {"quotaBytesPerShard": 100000}}' },
+    async (cluster) => {
+      cluster.deployment.releaseOf = () => SMALL;
+      const { halo } = cluster;
+      const LIMIT = { limit: 5, windowMs: 3_600_000 };
+      await halo.increment("paid");
+      for (const size of [3_000, 150, 1]) await untilFull((at) => halo.set(`${size}:${at}`, "x".repeat(size), text));
+      await untilFull((at) => halo.namespace("anon.limits").rateLimit(`ip:${at}`, LIMIT));
+      expect({
+        login: await fits(halo.rateLimit("login:someone@example.com", LIMIT)),
+        lock: await fits(halo.withLock("a-job-with-a-long-name".repeat(5), () => 1)),
+      }).toEqual({ login: true, lock: true });
+    },
+  ));
+
+test("new increments with their own expiry count before a redelivered one", () =>
+  withCluster({ ...ONE, HALO_SHARDS: "1-4" }, async (cluster) => {
+    const end = Date.now() + 86_400_000;
+    const event = (at: number) => ({ op: "increment", key: "n", idempotencyKey: `e${at}`, expiresAt: end + at });
+    await post(cluster, [event(0)]);
+    expect(await post(cluster, [event(1), event(2), event(0)])).toEqual([200, 200, 200]);
+  }));
