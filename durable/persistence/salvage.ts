@@ -7,6 +7,7 @@ import { SNAPSHOT_CHUNK_BYTES_TARGET, type SnapshotChunk } from "../store/codec/
 import type { Entry, EntryHead, IdempotencyRecord, MetadataRecord, StoreState } from "../store/model/entry.ts";
 import { headOf } from "../store/model/rows.ts";
 import { entryBytes, headBytes, idempotencyRecordBytes, metadataRecordBytes } from "../store/model/sizes.ts";
+import { withUnknownDeadRows } from "../store/state/dead-rows.ts";
 import { UsageCounter } from "../store/state/usage.ts";
 import { EMPTY_STORE_STATE } from "../store/store.ts";
 import type { Checkpoint } from "./checkpoint.ts";
@@ -51,7 +52,7 @@ export class Salvage {
   /** The totals of the rows so far. */
   get state(): StoreState {
     const { keys, bytes, expiring } = this.#usage;
-    return { ...this.#source.saved.state, keys, bytes, expiring, usage: this.#usage.all() };
+    return { ...withUnknownDeadRows(this.#source.saved.state), keys, bytes, expiring, usage: this.#usage.all() };
   }
 
   *chunks(): Generator<SnapshotChunk, void> {

@@ -196,9 +196,12 @@ export class PassSchedule {
     if (this.isRefusing(nowMs) || debtOf(this.pace, nowMs) <= REMOVAL_CREDIT) this.#request("split_waits", nowMs);
   }
 
-  /** Whether a recount would begin, now or within RECOUNT_DELAY_MS. One for expired rows has to wait for the pace. */
+  /**
+   * Whether a recount would begin, now or within RECOUNT_DELAY_MS. One for expired rows waits for the pace. It also waits for a
+   * pause, because each recount wakes the group, and an idle one would otherwise never sleep.
+   */
   mayRecount(deadRows: DeadRows, stored: PassPace | undefined, nowMs: number): boolean {
-    const isPaid = debtOf(this.#pace ?? stored ?? NO_DEBT, nowMs) === 0;
+    const isPaid = debtOf(this.#pace ?? stored ?? NO_DEBT, nowMs) === 0 && this.#restMs(nowMs) >= PASS_PAUSE_MS;
     return deadRows.hasMoved || deadRows.hasRemovals || (deadRows.mayExist(nowMs) && isPaid);
   }
 

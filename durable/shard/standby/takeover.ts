@@ -17,6 +17,7 @@ import {
 import type { MetadataRecord } from "../../store/model/entry.ts";
 import { metadataRecordBytes } from "../../store/model/sizes.ts";
 import { withAdoptedSlots } from "../../store/recovered-slots.ts";
+import { withUnknownDeadRows } from "../../store/state/dead-rows.ts";
 import { EMPTY_STORE_STATE, Store, type StoreOptions } from "../../store/store.ts";
 import type { StandbyPart } from "../../wire/peer-message.ts";
 
@@ -70,7 +71,7 @@ export async function takeOver(
   let shardMetadata: MetadataRecord[] | undefined = [];
   for (;;) {
     const chunk = decodeSnapshotChunk(part.bytes);
-    const state = inNewIncarnation(chunk.state, incarnation);
+    const state = inNewIncarnation(withUnknownDeadRows(chunk.state), incarnation);
     shardMetadata?.push(...chunk.shardMetadata);
     const hasRows = chunk.entries.length + chunk.idempotency.length + chunk.index.length > 0;
     if (shardMetadata !== undefined && (hasRows || part.next === undefined)) {

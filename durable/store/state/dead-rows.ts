@@ -7,7 +7,7 @@
 
 import { parsePartKey } from "../../../common/keys/keyspace.ts";
 import { PART_BYTES_MAX } from "../../../common/keys/limits.ts";
-import type { DeadRowsState, Entry } from "../model/entry.ts";
+import type { DeadRowsState, Entry, StoreState } from "../model/entry.ts";
 import type { ShardMetadata } from "./shard-metadata.ts";
 import type { UsageCounter } from "./usage.ts";
 
@@ -86,6 +86,11 @@ export function notesOfCounters(store: { usage: UsageCounter; shardMetadata: Sha
   const { shardMetadata, usage } = store;
   const hasRecords = shardMetadata.purges > 0 || shardMetadata.slots.isBootstrapped;
   return usage.expiring > 0 || usage.bytes >= PART_BYTES_MAX || hasRecords ? { fromMs: 0 } : {};
+}
+
+/** For a state whose rows or slots were changed without a mutation, as by a repair or a recovery. */
+export function withUnknownDeadRows<State extends Pick<StoreState, "deadRows">>(state: State): State {
+  return state.deadRows === undefined ? state : { ...state, deadRows: { ...state.deadRows, fromMs: 0 } };
 }
 
 /** The scans that can run at the same time. */

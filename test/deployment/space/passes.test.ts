@@ -149,3 +149,11 @@ describe.for(["1", "3"])("a recount with %s replicas", (HALO_REPLICAS) => {
       expect((await runCli(cluster, ["status"])).stdout).not.toContain("at most");
     }));
 });
+
+test("an evictable write evicts what it needs, although the shard is below the mark at which eviction starts", () =>
+  withCluster({ ...SMALL, HALO_STORAGE_BYTES_MAX: `${2 ** 26}` }, async ({ halo }) => {
+    for (const at of range(66)) await halo.set(`order:${at}`, new Uint8Array(at === 0 ? 0.8 * MB : MB), bytes);
+    await halo.set("small", new Uint8Array(0.5 * MB), bytes, { evictable: true });
+    await halo.set("large", new Uint8Array(MB), bytes, { evictable: true });
+    expect(await halo.get("small", bytes)).toBeUndefined();
+  }));

@@ -8,6 +8,7 @@ import { PASS_PAUSE_MS } from "../../../durable/shard/admission/pass-schedule.ts
 import { ORPHAN_GRACE_MS } from "../../../durable/shard/maintenance/orphans.ts";
 import { decodeBatch, encodeBatch } from "../../../durable/store/batch-codec.ts";
 import type { Mutation } from "../../../durable/store/command.ts";
+import { withUnknownDeadRows } from "../../../durable/store/state/dead-rows.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { CollectedShard, put, range } from "./collected-shard.ts";
 
@@ -123,4 +124,12 @@ test.for([
 test("a clock that is set back leaves no lasting debt", () => {
   const pace = charged(NO_DEBT, { rowsRead: 20, seenBytes: 3_200, freedBytes: 0 }, 1e9);
   expect([debtOf(pace, 1e9), debtOf(pace, 1e9 - 3_600_000)]).toEqual([1, 0]);
+});
+
+test("a state that a repair or a recovery has changed may have dead rows", () => {
+  const shard = new CollectedShard();
+  shard.apply({ kind: "record_pass", deadRows: {}, pace: NO_DEBT });
+  shard.checkpoint();
+  shard.store.restore(withUnknownDeadRows(shard.store.state));
+  expect(shard.store.deadRows.mayExist(shard.nowMs)).toBe(true);
 });

@@ -169,3 +169,13 @@ describe("above the budget", () => {
     expect(keys(group)[0]).toBe(5);
   });
 });
+
+test("an idle group that warns falls asleep, although its values keep expiring", async () => {
+  const storage = { storageBytesMax: 2 ** 26, namespaces: new Map([["", { quotaBytesPerShard: 200_000 }]]) };
+  const group = new ShardGroup({ storage });
+  const leader = await group.lead(0);
+  await group.clock.until(leader.put("large", "x".repeat(152_000)));
+  for (const at of range(100)) await group.clock.until(leader.put(`k${at}`, "1", { ttlMs: 2_000 + at * 3_000 }));
+  await group.clock.pass(PASS_PAUSE_MS / 2);
+  expect(group.clock.pending).toBe(0);
+});
