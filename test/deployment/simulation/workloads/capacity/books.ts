@@ -24,7 +24,7 @@ const DEPARTED_MS = 60_000;
 const STAYS_FULL_MS = 5_000;
 
 /** Why a full limit must not refuse a write. `no data`: it adds none, and needs no kept record. `reserve`: it may use that. */
-export type Claim = "no data" | "reserve";
+type Claim = "no data" | "reserve";
 
 export interface Write {
   readonly call: Call;
