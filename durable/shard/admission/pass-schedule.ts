@@ -217,10 +217,9 @@ export class PassSchedule {
 
   /** Returns undefined if there is nothing to do. */
   plan(situation: Situation, nowMs: number): Plan | undefined {
-    const reasons = this.#reasons(situation, nowMs).filter(
-      (reason) => !situation.isPaused || has(reason, "ignoresPause"),
-    );
-    if (reasons.length === 0) return undefined;
+    const reasons = this.#reasons(situation, nowMs);
+    // A pass that runs in spite of a pause serves the other reasons too.
+    if (!reasons.some((reason) => !situation.isPaused || has(reason, "ignoresPause"))) return undefined;
     const isWaiting = reasons.includes("write_waits");
     const isIdle = situation.isResizing && reasons.every((reason) => reason === "routine" || reason === "grown");
     // A pass for waiting writes is recent enough for a split too.

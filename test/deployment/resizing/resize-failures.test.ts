@@ -5,6 +5,7 @@ import type { MoveRequest } from "../../../durable/wire/move-protocol.ts";
 import { isResizing, isUneven } from "../../../routing/topology/resize.ts";
 import { IS_FULL_EFFORT } from "../../support/effort.ts";
 import { type Cluster, withCluster } from "../../support/platform/fixture.ts";
+import { releaseWith } from "../../support/platform/isolate.ts";
 
 const VARIABLES = { HALO_SHARDS: "1-8", HALO_REPLICAS: "1", HALO_STANDBY: "off" };
 const KEYS = Array.from({ length: 40 }, (_, at) => `key ${at}`);
@@ -162,6 +163,9 @@ test("a shrink that failed halfway is not reversed, because its silent target wo
 
 test("race: a health check wakes a target that has hibernated before it stored that its last slot is committed", () =>
   withCluster({ HALO_SHARDS: "2", HALO_STANDBY: "off" }, async ({ deployment, halo, operator, time }) => {
+    // A recount would store the commit index. A pause of background work prevents it too, but would hold up the move.
+    const withoutRecounts = releaseWith(["passes.requestRecount(nowMs)", "void 0"]);
+    deployment.releaseOf = () => withoutRecounts;
     await halo.set("k", 1);
     const names = (await operator.shards()).flatMap(({ replicas }) => replicas.map(({ name }) => name));
     const importing = async () => {
