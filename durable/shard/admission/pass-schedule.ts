@@ -86,8 +86,8 @@ export interface Situation {
   readonly overLimit: readonly string[];
   /** Whether an operator has paused background work. */
   readonly isPaused: boolean;
-  /** Whether a periodic compaction is collecting the garbage. */
-  readonly isCovered: boolean;
+  /** Whether routine passes must wait. */
+  readonly isBusy: boolean;
   readonly isResizing: boolean;
 }
 
@@ -272,7 +272,7 @@ export class PassSchedule {
     this.slotSizes.leadershipChanged();
   }
 
-  #reasons({ overLimit, isCovered }: Situation, nowMs: number): Reason[] {
+  #reasons({ overLimit, isBusy }: Situation, nowMs: number): Reason[] {
     const reasons: Reason[] = [];
     for (const [reason, fromMs] of this.#requests) {
       const isActive = reason === "write_waits" ? this.isWaiting(nowMs) : !isPutOff(fromMs, nowMs);
@@ -283,7 +283,7 @@ export class PassSchedule {
     if (overLimit.some((limit) => isRunning || !this.#exhausted(nowMs).includes(limit))) reasons.push("eviction");
     const { isHalfFullOfPurges } = this.#store.shardMetadata;
     if (isHalfFullOfPurges && (isRunning || this.#restMs(nowMs) >= SHORT_PAUSE_MS)) reasons.push("purges");
-    if (!isCovered && (isRunning || this.#isRoutineDue(nowMs))) reasons.push("routine");
+    if (!isBusy && (isRunning || this.#isRoutineDue(nowMs))) reasons.push("routine");
     return reasons;
   }
 

@@ -70,6 +70,7 @@ export class CollectedShard {
       damage: { readable: (mutation: Mutation) => mutation },
       eviction: this.eviction,
       passes: this.passes,
+      purgeBarriers: { raised: () => [] },
       background: this.background,
       options: { shard: 0, storage },
       ports: {
@@ -85,7 +86,7 @@ export class CollectedShard {
       ConstructorParameters<typeof Removals>[0] &
       ConstructorParameters<typeof GarbageCollector>[0];
     this.admission = new Admission(context);
-    this.fills = new FillLeases({ ...context, purgeBarriers: { raised: () => [] } });
+    this.fills = new FillLeases(context);
     const deps = { ...context, admission: this.admission, fills: this.fills };
     this.collector = new GarbageCollector(deps, new Removals(deps, () => undefined));
   }
