@@ -71,6 +71,6 @@ async function replicaFamilies(services: EdgeServices): Promise<readonly Family[
     services,
     shards.map(({ replicas }) => replicas),
   );
-  set.add("halo_replica_account_storage_ratio", {}, account && account.usedBytes / account.limitBytes);
+  set.add("halo_replica_account_storage_ratio", {}, account ? account.usedBytes / account.limitBytes : 0);
   return set.families;
 }
