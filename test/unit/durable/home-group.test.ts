@@ -123,7 +123,7 @@ describe("a group that sleeps", () => {
     }
   });
 
-  test.runIf(IS_FULL_EFFORT)("forgets purges for a caller that it has refused", async () => {
+  test.runIf(IS_FULL_EFFORT)("forgets purges for a caller that it has refused, even during a pause", async () => {
     const { clock, leader, put, sleep } = await home();
     await put("key");
     let count = 0;
@@ -132,11 +132,10 @@ describe("a group that sleeps", () => {
       const header = { v: PROTOCOL_VERSION, to: leader.name, epoch: 0, deadlineMs: 2_000 };
       return clock.until(leader.replica.purge({ ...header, scopes, isSoft: false, owner: "caller" }));
     };
-    leader.replica.pauseBackground(60_000);
+    leader.replica.pauseBackground(3_600_000);
     let reply = await purge();
     while (reply.status === "ok") reply = await purge();
-    await clock.pass(120_000);
-    expect(await purge()).toMatchObject({ status: "full" });
+    expect(reply).toMatchObject({ status: "full" });
     await sleep();
     expect(await purge()).toMatchObject({ status: "ok" });
   });
