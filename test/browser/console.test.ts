@@ -118,7 +118,10 @@ describe("signing in", () => {
     await page.goto(link);
     await page.getByRole("navigation").waitFor();
     expect(page.url()).not.toContain(token);
-    await page.getByRole("region", { name: "Storage" }).getByText("% full").waitFor();
+    await page
+      .getByRole("region", { name: "Storage" })
+      .getByText(/^[\d.]+% full$/)
+      .waitFor();
     const metrics = page.waitForResponse(`${url}/metrics`);
     await showView(page, "Traffic");
     expect((await metrics).status()).toBe(200);

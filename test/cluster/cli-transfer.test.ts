@@ -124,7 +124,8 @@ describe("a cluster's values, exported and imported into a cluster of another sh
     const restored = clientOf(to).namespace("kv.sessions");
     expect(await restored.count()).toBe(250);
     await expectEntries(restored, sessions);
-    expect((await run(to, ["status"])).stdout).toMatch(/^kv\.sessions +250 +\d/m);
+    // The parts of the skipped large value are dead data.
+    expect((await run(to, ["status"])).stdout).toMatch(/^kv\.sessions +at most 250 +at most \d/m);
   });
 
   test("while both clusters are written to: nothing that stands still is missing, nothing acknowledged is replaced", async () => {
