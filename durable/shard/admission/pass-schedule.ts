@@ -3,7 +3,7 @@
 
 import { invariant } from "../../../common/invariant.ts";
 import { ALL_NAMESPACES } from "../../../common/keys/keyspace.ts";
-import type { PassPace } from "../../store/model/entry.ts";
+import type { PassPace, SlotSpread } from "../../store/model/entry.ts";
 import type { DeadRows } from "../../store/state/dead-rows.ts";
 import type { OpenUploads } from "./open-uploads.ts";
 import { OrphanList } from "./orphan-list.ts";
@@ -105,6 +105,7 @@ export interface Plan {
 /** The part of the store that the schedule reads. */
 export interface ScheduledStore {
   readonly revision: number;
+  readonly clockMs: number;
   readonly deadRows: DeadRows;
   readonly passPace: PassPace | undefined;
   readonly shardMetadata: { readonly purges: number; readonly isHalfFullOfPurges: boolean };
@@ -112,7 +113,7 @@ export interface ScheduledStore {
 
 export class PassSchedule {
   readonly orphans = new OrphanList();
-  readonly slotSizes = new SlotSizes();
+  readonly slotSizes = new SlotSizes(() => this.#recordedSpread);
   readonly #store: ScheduledStore;
   /** From when each request counts. A request stays until a pass has answered it. */
   readonly #requests = new Map<Reason, number>();
@@ -137,6 +138,15 @@ export class PassSchedule {
 
   get pace(): PassPace {
     return this.#pace ?? this.#store.passPace ?? NO_DEBT;
+  }
+
+  /**
+   * The spread that an earlier leader has counted, until a write comes after its debt is paid. A shard that no split can divide
+   * would otherwise count its slots again at each start.
+   */
+  get #recordedSpread(): SlotSpread | undefined {
+    const { clockMs, passPace } = this.#store;
+    return passPace !== undefined && clockMs < passPace.paidMs ? passPace.spread : undefined;
   }
 
   /** From when the request for this reason counts, or undefined if there is none. */
@@ -167,7 +177,7 @@ export class PassSchedule {
     const pauseMs = this.#hasSentAway ? RETRY_PAUSE_MS : deadRows.hasRemovals ? 0 : WAIT_PAUSE_MS;
     const isPaused = this.#report?.reasons.includes("write_waits") === true && this.#restMs(nowMs) < pauseMs;
     const mayBegin = !this.#requests.has("write_waits") && !isPaused;
-    if (mayBegin && deadRows.mayExist(nowMs, uploads) && this.#isAffordable(nowMs, 0)) {
+    if (mayBegin && deadRows.mayExist(this.#clockAt(nowMs), uploads) && this.#isAffordable(nowMs, 0)) {
       this.#hasSentAway = false;
       for (const reason of ["write_waits", "write_refused"] as const) this.#request(reason, nowMs);
     }
@@ -187,7 +197,7 @@ export class PassSchedule {
     this.#refusedMs = nowMs;
     const { deadRows } = this.#store;
     const isPaced = deadRows.hasMoved ? this.#restMs(nowMs) >= SHORT_PAUSE_MS : this.#isAffordable(nowMs, 1);
-    const isUseful = (deadRows.mayExist(nowMs) && isPaced) || this.#requests.has("split_waits");
+    const isUseful = (deadRows.mayExist(this.#clockAt(nowMs)) && isPaced) || this.#requests.has("split_waits");
     if (isUseful) this.#request("write_refused", nowMs);
   }
 
@@ -202,7 +212,7 @@ export class PassSchedule {
    */
   mayRecount(deadRows: DeadRows, stored: PassPace | undefined, nowMs: number): boolean {
     const isPaid = debtOf(this.#pace ?? stored ?? NO_DEBT, nowMs) === 0 && this.#restMs(nowMs) >= PASS_PAUSE_MS;
-    return deadRows.hasMoved || deadRows.hasRemovals || (deadRows.mayExist(nowMs) && isPaid);
+    return deadRows.hasMoved || deadRows.hasRemovals || (deadRows.mayExist(this.#clockAt(nowMs)) && isPaid);
   }
 
   requestRecount(nowMs: number): void {
@@ -253,12 +263,16 @@ export class PassSchedule {
     const isAnswered = (reason: Reason): boolean => reason !== "split_waits" || running.includes(reason);
     const answered = [...this.#requests.keys()].filter(isAnswered);
     for (const reason of answered) this.#requests.delete(reason);
-    if (answered.some((reason) => has(reason, "isPaced"))) this.#pace = charged(this.pace, report, report.endedMs);
     this.#report = { ...report, reasons: answered };
     this.#running = undefined;
     this.#refusedMs = Number.NEGATIVE_INFINITY;
     this.orphans.passEnded();
     this.slotSizes.passEnded();
+    const isPaced = answered.some((reason) => has(reason, "isPaced"));
+    this.#pace = {
+      ...(isPaced ? charged(this.pace, report, report.endedMs) : this.pace),
+      spread: this.slotSizes.spread,
+    };
   }
 
   /** Forgets everything. Removals that the last leader has proposed may never be applied, and a follower counts no writes. */
@@ -291,7 +305,7 @@ export class PassSchedule {
   #isRoutineDue(nowMs: number): boolean {
     if (this.#restMs(nowMs) < PASS_PAUSE_MS) return false;
     const { deadRows, revision, shardMetadata } = this.#store;
-    if (deadRows.mayExist(nowMs)) return true;
+    if (deadRows.mayExist(this.#clockAt(nowMs))) return true;
     const hasChanged = revision !== this.#report?.revision;
     // Purges that no row needs were kept for a fill lease.
     if (shardMetadata.purges > 0 && (hasChanged || this.#report?.needsPurges !== true)) return true;
@@ -305,6 +319,11 @@ export class PassSchedule {
   /** `credit`: the debt, in passes, that is allowed in any case. */
   #isAffordable(nowMs: number, credit: number): boolean {
     return debtOf(this.pace, nowMs) <= credit + (this.#store.deadRows.hasRemovals ? REMOVAL_CREDIT : 0);
+  }
+
+  /** The time by which rows expire. The leader's own clock may be behind that of the log. */
+  #clockAt(nowMs: number): number {
+    return Math.max(nowMs, this.#store.clockMs);
   }
 
   /** The time since the last pass. */

@@ -1,12 +1,8 @@
 // Pure. Finds out how much of a shard's kept data a split could divide. Keys with the same hash tag share a slot,
 // and no split divides a slot. The store has no counter for each slot, so a pass of garbage collection counts the rows,
-// and later writes are added. Deletions count only at the next pass. So the result may be too high, but never too low.
+// and later writes are added. Deletions count only at the next pass. So a leader's own count may be too high, but never too low.
 
-export interface SlotSpread {
-  readonly largestSlot: number;
-  /** The bytes in all other slots. */
-  readonly otherBytes: number;
-}
+import type { SlotSpread } from "../../store/model/entry.ts";
 
 export class SlotSizes {
   /**
@@ -16,6 +12,12 @@ export class SlotSizes {
   /** Bytes by slot, as counted so far by the pass that is under way. */
   #counting: Map<number, number> | undefined;
   #isRecountWanted = false;
+  readonly #recorded: () => SlotSpread | undefined;
+
+  /** `recorded` gives the spread until a pass has ended in this leadership. */
+  constructor(recorded: () => SlotSpread | undefined) {
+    this.#recorded = recorded;
+  }
 
   /** Whether a decision rests on the result, so that passes should keep it fresh. */
   get isRecountWanted(): boolean {
@@ -28,12 +30,13 @@ export class SlotSizes {
 
   /** How the kept data is spread over slots. Undefined if that is unknown, or if the shard has no such data. */
   get spread(): SlotSpread | undefined {
+    if (this.#counted === undefined) return this.#recorded();
     let [largestSlot, largestBytes, allBytes] = [0, 0, 0];
-    for (const [slot, bytes] of this.#counted ?? []) {
+    for (const [slot, bytes] of this.#counted) {
       allBytes += bytes;
       if (bytes > largestBytes) [largestSlot, largestBytes] = [slot, bytes];
     }
-    return allBytes === 0 ? undefined : { largestSlot, otherBytes: allBytes - largestBytes };
+    return allBytes === 0 ? undefined : { largestSlot, otherBytes: Math.ceil(allBytes - largestBytes) };
   }
 
   /** Discards the counts. A follower does not count writes, so a new leader has to count again. */

@@ -101,8 +101,8 @@ export class FullCollection {
     } as const;
     const forget = { kind: "forget_purges", revision, except: [...this.#neededPurges] } as const;
     const record = { kind: "record_pass", deadRows: pass.deadRows.state, pace: passes.pace } as const;
-    // A write in flight could outdate the record.
-    const last = this.#removals.isAllApplied ? [record, end] : [end];
+    // A write in flight could outdate the record. After a move, the collector has to count the slots itself.
+    const last = this.#removals.isAllApplied && !store.deadRows.hasMoved ? [record, end] : [end];
     this.#propose(shardMetadata.purges > 0 ? [forget, ...last] : last, nowMs);
     this.#isEnded = true;
     // Wakes the group, because a quiescent leader sends an entry only to a majority.

@@ -2,11 +2,14 @@
 
 import { describe, expect, test } from "vitest";
 import { bytes, type Halo, text } from "../../../client/index.ts";
+import { DEFAULT_TREE_LIMITS } from "../../../durable/persistence/lsm/tree.ts";
 import { runCli } from "../../support/platform/cli.ts";
 import { type Cluster, withCluster } from "../../support/platform/fixture.ts";
+import { releaseWith } from "../../support/platform/isolate.ts";
 
 const SMALL = { HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_STANDBY: "off" };
 const QUOTA = { ...SMALL, HALO_NAMESPACES: '{"sessions": {"evict": false, "quotaBytesPerShard": 200000}}' };
+const SMALL_BUDGETS = releaseWith(["STORAGE_BYTES_MIN = 64 * 1024 * 1024", "STORAGE_BYTES_MIN = 1024"]);
 const MB = 1_000_000;
 const DAY_MS = 86_400_000;
 const CHECK_MS = 600_000;
@@ -156,4 +159,21 @@ test("an evictable write evicts what it needs, although the shard is below the m
     await halo.set("small", new Uint8Array(0.5 * MB), bytes, { evictable: true });
     await halo.set("large", new Uint8Array(MB), bytes, { evictable: true });
     expect(await halo.get("small", bytes)).toBeUndefined();
+  }));
+
+test("a shard that one hash tag fills refuses quickly and cheaply, although it hibernates in between", () =>
+  withCluster({ ...SMALL, HALO_SHARDS: "1-4", HALO_STORAGE_BYTES_MAX: `${4 * MB}` }, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    deployment.releaseOf = () => SMALL_BUDGETS;
+    const write = (key: string) => halo.set(key, "x".repeat(40_000), text).then(() => "stored", String);
+    for (let at = 0; (await write(`{shop}${at}`)) === "stored"; at++);
+    await time.pass(20_000);
+    const rows = countRows(cluster);
+    for (const _ of range(20)) {
+      expect(await write("{shop}new")).toMatch(/HaloFullError.*hash tags/);
+      await time.pass(20_000);
+    }
+    const rowsOfPass = (4 * MB) / DEFAULT_TREE_LIMITS.pageBytes;
+    expect(rows() / 20).toBeLessThan(0.75 * rowsOfPass);
+    expect(await cluster.operator.shards()).toHaveLength(1);
   }));

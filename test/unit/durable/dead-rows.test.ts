@@ -133,3 +133,24 @@ test("a state that a repair or a recovery has changed may have dead rows", () =>
   shard.store.restore(withUnknownDeadRows(shard.store.state));
   expect(shard.store.deadRows.mayExist(shard.nowMs)).toBe(true);
 });
+
+test("a leader whose clock is behind the log's still waits for the rows that have expired by the log's", () => {
+  const shard = new CollectedShard({ storageBytesMax: 1_000, namespaces: new Map() });
+  shard.apply(put("old", { value: new Uint8Array(920), ttlMs: 10_000 }));
+  shard.store.apply({ stampMs: shard.nowMs + 20_000, mutations: [] });
+  expect(shard.write(put("new"))).toMatchObject({ status: "overloaded" });
+  shard.settle();
+  expect(shard.write(put("new"))).toMatchObject({ kind: "stored" });
+});
+
+test("race: the record of a pass does not hide a write that was in flight when the pass ended", () => {
+  const shard = new CollectedShard();
+  shard.apply(put("a", { ttlMs: 1 }));
+  shard.turn();
+  shard.commit();
+  const batch = encodeBatch({ stampMs: shard.nowMs, mutations: [put("b", { ttlMs: 30_000 })] });
+  shard.core.propose("batch", batch, 0, { isClients: true });
+  while (shard.passes.report === undefined) shard.turn();
+  shard.commit();
+  expect(shard.store.deadRows.mayExist(shard.nowMs + 30_000)).toBe(true);
+});
