@@ -62,6 +62,8 @@ interface ShortagesDeps extends Ports<"volumeShare"> {
   readonly budgetBytes: number;
 }
 
+/** With fewer bytes of values for each byte of records, a refusal does not advise to remove values. */
+const VALUES_SHARE_MIN = 1 / 8;
 const UNKNOWN = Number.POSITIVE_INFINITY;
 
 export class Shortages {
@@ -121,7 +123,8 @@ export class Shortages {
     const needsExpiry = missingBytes > valueBytes && missingBytes <= valueBytes + recordBytes;
     if (isForRecord !== true && !needsExpiry && recordBytes <= valueBytes) return undefined;
     return {
-      mayFreeValues: !needsExpiry,
+      // A few values beside many records would make room only for a moment, and may be the counters that the records protect.
+      mayFreeValues: !needsExpiry && valueBytes >= recordBytes * VALUES_SHARE_MIN,
       returnsMs: recordBytes === 0 ? undefined : store.usage.recordExpiryMs(namespace, nowMs),
     };
   }

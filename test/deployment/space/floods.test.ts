@@ -64,18 +64,22 @@ test("refused takes of the documented budget recipe neither fill the namespace n
 test("an end user's batch of evictable writes that return the previous value stays within the share", () =>
   withCluster(quota(1_000_000), async (cluster) => {
     await cluster.halo.increment("paid");
-    const statuses = await post(
-      cluster,
-      range(40).map((at) => ({
-        op: "set",
-        key: "ada:k",
-        value: { text: "x".repeat(100_000) },
-        evictable: true,
-        returnPrevious: true,
-        idempotencyKey: `${at}`,
-      })),
-      USER.token,
-    );
+    const send = () =>
+      post(
+        cluster,
+        range(40).map((at) => ({
+          op: "set",
+          key: "ada:k",
+          value: { text: "x".repeat(100_000) },
+          evictable: true,
+          returnPrevious: true,
+          idempotencyKey: `${at}`,
+        })),
+        USER.token,
+      );
+    // While other writes are in flight, a refusal invites a retry.
+    let statuses = await send();
+    for (let sends = 1; sends < 10 && statuses.includes(503); sends++) statuses = await send();
     expect(new Set(statuses)).toContain(507);
     expect(await bytesOf(cluster)).toBeLessThanOrEqual(900_000);
   }));
@@ -104,4 +108,24 @@ test("new increments with their own expiry count before a redelivered one", () =
     const event = (at: number) => ({ op: "increment", key: "n", idempotencyKey: `e${at}`, expiresAt: end + at });
     await post(cluster, [event(0)]);
     expect(await post(cluster, [event(1), event(2), event(0)])).toEqual([200, 200, 200]);
+  }));
+
+test("a batch of events that fit is never told to wait for a day, however often it is sent whole", () =>
+  withCluster(quota(200_000), async (cluster) => {
+    const events = range(1_000).map((at) => ({ op: "increment", key: "k", idempotencyKey: `ev-${at}` }));
+    let statuses: number[] = [];
+    for (let sends = 0; sends < 5; sends++) {
+      statuses = await post(cluster, events);
+      expect(statuses).not.toContain(507);
+    }
+    expect([new Set(statuses), await cluster.halo.get("k")]).toEqual([new Set([200]), 1_000]);
+  }));
+
+test("a limit that records have filled does not advise to remove the counter that they protect", () =>
+  withCluster(quota(20_000), async ({ halo }) => {
+    const count = (at: number) => halo.increment("a counter with a long name", 1, { idempotencyKey: `${at}` });
+    await halo.set("note", "x".repeat(500), text);
+    const message = await count(await untilFull(count)).then(String, String);
+    expect(message).toMatch(/wait, because the records/);
+    expect(message).not.toMatch(/delete or purge|evict/);
   }));
