@@ -1,20 +1,30 @@
 // Pure. Lists the rows that a write may add or enlarge: those of its command, and its kept idempotency record.
 
 import { recordKey } from "../../../common/keys/keyspace.ts";
-import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { CONTENT_TYPE_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { utf8Length } from "../../../common/keys/utf8-length.ts";
 import type { KeyMutation, Mutation, Outcome } from "../../store/command.ts";
 import type { Growth } from "../../store/commands/command.ts";
 import { commandOf, isKeyMutation, needsKeptRecord, returnsValues } from "../../store/commands/table.ts";
 import { operationGrowths, operationsOf } from "../../store/commands/transaction.ts";
-import { bytesReturned } from "../../store/model/sizes.ts";
+import { outcomeBytes } from "../../store/model/outcomes.ts";
+import { valueSize } from "../../store/model/sizes.ts";
 import { keptRecordBytes } from "../../store/state/kept-records.ts";
 import type { Store } from "../../store/store.ts";
 import { ByteSums } from "./byte-sums.ts";
 
+/** A character of a content type has at most two bytes in UTF-8. */
+const ENCODED_TYPE_BYTES_MAX = 2 * CONTENT_TYPE_BYTES_MAX;
+
+/** The bytes that a write adds to an outcome which returns its value. No outcome returns metadata or tags. */
+export function returnableBytes({ valueBytes, contentType = "" }: Pick<Growth, "valueBytes" | "contentType">): number {
+  return valueBytes + utf8Length(contentType);
+}
+
 export class Growths {
   readonly #store: Store;
   /**
-   * By key: the size of the values in flight. A caller could otherwise send many writes that
+   * By key: the `returnableBytes` of the values in flight. A caller could otherwise send many writes that
    * return such a value, and their records would all be admitted as small ones.
    */
   readonly valuesInFlight = new ByteSums();
@@ -32,12 +42,13 @@ export class Growths {
     if (idempotency === undefined || !needsKeptRecord(write)) return growths;
     const others = resultsOfOtherShards(mutation);
     const results = write.kind === "transaction" ? 1 + operationsOf(write).length + others.length : 1;
-    const returnedBytes = others.reduce((sum, outcome) => sum + bytesReturned(outcome), this.#returnedBytes(write));
-    const rowBytes = keptRecordBytes(key, idempotency, results, Math.min(VALUE_BYTES_MAX, returnedBytes));
+    const returnedBytes = others.reduce((sum, outcome) => sum + outcomeBytes(outcome), this.#returnedBytes(write));
+    const returnedBytesMax = VALUE_BYTES_MAX + results * ENCODED_TYPE_BYTES_MAX;
+    const rowBytes = keptRecordBytes(key, idempotency, results, Math.min(returnedBytesMax, returnedBytes));
     return [...growths, { slot, key: recordKey(key, idempotency.id), rowBytes, valueBytes: 0 }];
   }
 
-  /** The size of the stored values that the outcome may contain. */
+  /** The size of the stored values that the outcome may contain, with their content types. */
   #returnedBytes(write: KeyMutation): number {
     if (write.kind !== "transaction") return returnsValues(write) ? this.#valueBytesOf(write) : 0;
     let bytes = 0;
@@ -47,15 +58,17 @@ export class Growths {
       for (const one of branch) {
         const { key } = one;
         if (returnsValues(one)) bytes += this.#valueBytesOf(one) + written.of(key);
-        for (const { valueBytes } of operationGrowths(one)) written.add(key, valueBytes);
+        for (const growth of operationGrowths(one)) written.add(key, returnableBytes(growth));
       }
     }
     return bytes;
   }
 
-  /** The most that the key's value can have when a write is applied. */
+  /** The most that the key's value and content type can have when a write is applied. */
   #valueBytesOf({ slot, key }: Pick<KeyMutation, "slot" | "key">): number {
-    return (this.#store.sizeOf(slot, key) ?? 0) + this.valuesInFlight.of(key);
+    const row = this.#store.peek(slot, key);
+    const storedBytes = row && returnableBytes({ valueBytes: valueSize(row), contentType: row.contentType });
+    return (storedBytes ?? 0) + this.valuesInFlight.of(key);
   }
 }
 

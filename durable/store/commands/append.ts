@@ -27,9 +27,8 @@ export const append: Command<AppendMutation, "stored"> = {
   problemOf: lifetimeProblem,
   growthsOf({ slot, key, value, contentType: type }) {
     const row = { key, value, contentType: type } as Entry;
-    return [
-      { slot, key, rowBytes: accountedBytes(row), valueBytes: value.byteLength, isAppended: true, isRewritten: true },
-    ];
+    const [rowBytes, valueBytes] = [accountedBytes(row), value.byteLength];
+    return [{ slot, key, rowBytes, valueBytes, contentType: type, isAppended: true, isRewritten: true }];
   },
   wakes: ITS_KEY,
   // The command copies the existing value to append to it.

@@ -41,6 +41,8 @@ export interface Growth {
   readonly rowKey?: string | undefined;
   readonly rowBytes: number;
   readonly valueBytes: number;
+  /** The content type that the caller has given the value. */
+  readonly contentType?: string | undefined;
   /** Whether `valueBytes` are added to the existing value. Absent: the new value replaces it. */
   readonly isAppended?: boolean | undefined;
   /** Whether the new row is made from the existing one, whose attributes stay. Absent: it replaces that row. */

@@ -20,7 +20,7 @@ export type FirstAnswer = Pick<IdempotencyRecord, "fingerprint" | "outcome">;
 const KEPT_RECORD_CODEC_VERSION = 1;
 const FIRST_ANSWER = new Row<FirstAnswer>({ fingerprint: string, outcome: OUTCOME });
 
-/** Upper bound of an encoded outcome without its values. The longest has a number of NUMBER_CHARS_MAX, and three counts. */
+/** Upper bound of an encoded outcome without its values and content types: a number of NUMBER_CHARS_MAX, and three counts. */
 const RESULT_BYTES_MAX = 96;
 
 /** The size that the record of a write will have at most, if its outcome has this many results and returned bytes. */

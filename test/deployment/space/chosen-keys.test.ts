@@ -200,6 +200,23 @@ describe("an end user's keys stay within the end users' share", () => {
       await cluster.halo.set("order", "x".repeat(5_000));
     }));
 
+  test.for(["1", "2"])("also if transactions on %s shards return long content types", (shards) =>
+    withCluster({ ...withQuota(), HALO_SHARDS: shards, ...tokensVariable(USER) }, async (cluster) => {
+      const user = userOf(cluster);
+      const headers = { Authorization: `Bearer ${USER.token}`, "Content-Type": `a/${"b".repeat(253)}` };
+      await cluster.deployment.fetch(`${ORIGIN}/v1/kv/ada:typed`, { method: "PUT", headers, body: "x" });
+      const read = (at: number) =>
+        user.transaction(
+          { onSuccess: [op.delete(`ada:${at}`), ...range(120).map(() => op.get("ada:typed", bytes))] },
+          { idempotencyKey: `${at}` },
+        );
+      const results = await Promise.allSettled(range(10).map(read));
+      expect(results.map(({ status }) => status)).toContain("fulfilled");
+      for (const at of range(10)) await read(10 + at).catch(() => {});
+      for (const shard of await cluster.operator.shards()) expect(shard.bytes).toBeLessThanOrEqual(0.8 * QUOTA_BYTES);
+    }),
+  );
+
   test.for(["1", "2"])("also if concurrent transactions on %s shards return large values", (shards) =>
     withCluster({ ...withQuota(), HALO_SHARDS: shards, ...tokensVariable(USER) }, async (cluster) => {
       const user = userOf(cluster);

@@ -77,6 +77,14 @@ it.each<[string, KeyMutation]>([
   ["an append", append("large", "x", kept())],
   ["a rate limit", limit("login", kept())],
   ["a write that returns the previous value", put("large", "x", { returnPrevious: true, ...kept() })],
+  ["a write that returns a long content type", put("typed", "x", { returnPrevious: true, ...kept() })],
+  [
+    "a transaction that reads a content type which it has written",
+    transaction({
+      onSuccess: [put("a", "", { contentType: "ÿ".repeat(255) }), { kind: "get", slot: SLOT, key: "a" }],
+      ...kept(),
+    }),
+  ],
   [
     "a transaction that reads what it has written",
     transaction({
@@ -91,6 +99,7 @@ it.each<[string, KeyMutation]>([
 ])("the leader expects enough space for the record of %s", (_, mutation) => {
   const shard = new OneShard();
   shard.do(put("large", "x".repeat(50_000)));
+  shard.do(put("typed", "x", { contentType: "ÿ".repeat(255), metadata: JSON.stringify("m".repeat(900)), tags: ["t"] }));
   const expected = new Growths(shard.store).of(mutation).at(-1)?.rowBytes ?? 0;
   shard.do(mutation);
   const spareBytes = expected - shard.store.usage.recordBytes;
