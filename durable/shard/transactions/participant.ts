@@ -91,7 +91,7 @@ export class Participant {
     const first = this.#preparing.get(id);
     if (first !== undefined) return first.reply;
     const { admission } = this.#deps;
-    const admitted = admission.admit(step.transaction);
+    const admitted = admission.admit(step.transaction, { isParticipant: true });
     if (admitted.status !== "admitted") return admitted;
     const release = admission.namespaceReserve.hold(step);
     const reply = this.#prepare({ ...step, transaction: admitted.mutation }, mayWait, deadlineMs);
