@@ -6,6 +6,7 @@
 //
 // Kept records stop first, because no purge frees them: they must not end the rate limits for a day. Records and pinned
 // rows may each have one step of their own, however far other data is above the limit, as it is after a quota was lowered.
+// The parts that shorten a value take nothing from these steps, because at least their space is about to return.
 // A counter that exists may always gain digits, of which it has at most NUMBER_CHARS_MAX.
 
 import { RESERVE_STEP_BYTES_MAX, RESERVE_STEP_SHARE, SHORTENING_BYTES_MAX } from "../../../common/keys/budget.ts";
@@ -35,21 +36,26 @@ function totalOf({ data, record, pinned, counter, shortening }: Added): number {
 
 /**
  * Returns what does not fit, or undefined if the reserve covers the write. `missingBytes`: how far the whole write would
- * exceed the limit if all evictable values were gone.
+ * exceed the limit if all evictable values were gone. `shorteningBytes`: the part of `held` that shortens values.
  */
 export function lackBeyondReserve(
   added: Added,
   missingBytes: number,
   limitBytes: number,
   held: Held,
+  shorteningBytes: number,
 ): Lack | undefined {
   const stepBytes = Math.min(limitBytes * RESERVE_STEP_SHARE, RESERVE_STEP_BYTES_MAX);
   // Leaves out the records that give way. They count towards the limit, and would otherwise use up the reserve.
   const excessBytes = held.keptBytes + totalOf(added) - limitBytes;
+  const lastingBytes = excessBytes - shorteningBytes;
   const lacks: readonly Lack[] = [
     { purpose: "data", missingBytes: missingBytes - (totalOf(added) - added.data) },
-    { purpose: "record", missingBytes: Math.min(excessBytes, held.recordBytes + added.record) - stepBytes },
-    { purpose: "pinned", missingBytes: Math.min(excessBytes - stepBytes, held.pinnedBytes + added.pinned) - stepBytes },
+    { purpose: "record", missingBytes: Math.min(lastingBytes, held.recordBytes + added.record) - stepBytes },
+    {
+      purpose: "pinned",
+      missingBytes: Math.min(lastingBytes - stepBytes, held.pinnedBytes + added.pinned) - stepBytes,
+    },
     { purpose: "shortening", missingBytes: excessBytes - 2 * stepBytes - SHORTENING_BYTES_MAX },
   ];
   return lacks.find((lack) => added[lack.purpose] > 0 && lack.missingBytes > 0);

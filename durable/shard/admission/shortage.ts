@@ -17,6 +17,7 @@ import type { Store } from "../../store/store.ts";
 import type { Ports } from "../host/replica-options.ts";
 import type { KeptData } from "./kept-data.ts";
 import type { Occupancy } from "./occupancy.ts";
+import type { OpenUploads } from "./open-uploads.ts";
 import { type Added, lackBeyondReserve } from "./reserve.ts";
 
 /** The kept idempotency records below a limit that has refused a write. */
@@ -59,6 +60,7 @@ interface ShortagesDeps extends Ports<"volumeShare"> {
   readonly store: Store;
   readonly kept: KeptData;
   readonly occupancy: Occupancy;
+  readonly uploads: OpenUploads;
   readonly budgetBytes: number;
 }
 
@@ -100,7 +102,7 @@ export class Shortages {
     for (const [namespace, own] of byNamespace(named)) {
       const held = () => kept.bytesIn(namespace) + reserved.of(namespace);
       const { bytes, pinnedBytes } = usage.of(namespace);
-      const missingBytes = this.#aboveShare(own, occupancy.quota(namespace), { bytes, pinnedBytes, held });
+      const missingBytes = this.#aboveShare(own, occupancy.quota(namespace), { namespace, bytes, pinnedBytes, held });
       if (missingBytes > 0) return { ...ofShare, limit: "quota", namespace, missingBytes };
     }
     const counts = { bytes: usage.bytes, pinnedBytes: usage.pinnedBytes, held: () => kept.bytes + reserved.total };
@@ -131,7 +133,7 @@ export class Shortages {
 
   /** Returns by how many bytes the rows would make kept data exceed the end users' share of a limit, or 0. */
   #aboveShare(growths: readonly Growth[], limitBytes: number, counts: ShareCounts): number {
-    const { kept, occupancy } = this.#deps;
+    const { kept, occupancy, uploads } = this.#deps;
     const shareBytes = limitBytes * END_USER_SHARE;
     // Reads no row while even the upper bound fits.
     const inFlight = occupancy.reserved.total + kept.evictableInFlight.total;
@@ -143,10 +145,16 @@ export class Shortages {
     const addedBytes = sumOf(counted.map((growth) => kept.addedKeptBytes(growth, "budget")));
     if (addedBytes === 0) return 0;
     const isShortening = counted.every((growth) => kept.purposeOf(growth, "budget") === "shortening");
-    return Math.max(
-      0,
-      counts.held() + addedBytes - (isShortening ? limitBytes * END_USER_SHORTENING_SHARE : shareBytes),
+    const bytes = counts.held() + addedBytes;
+    const aboveShortening = bytes - limitBytes * END_USER_SHORTENING_SHARE;
+    if (isShortening) return Math.max(0, aboveShortening);
+    // As in reserve.ts, the parts that shorten a value take no space from records, locks and rate limits.
+    const addsValues = counted.some(
+      (growth) => !isRecordKey(growth.key) && !isPinnedKey(growth.key) && kept.addedKeptBytes(growth, "budget") > 0,
     );
+    if (addsValues) return Math.max(0, bytes - shareBytes);
+    const lastingBytes = bytes - uploads.shorteningBytes(counts.namespace);
+    return Math.max(0, lastingBytes - shareBytes, Math.min(bytes - shareBytes, aboveShortening));
   }
 
   /** A namespace may hold only as much of PINNED_SHARE as stays free (as in shares.ts). */
@@ -194,12 +202,13 @@ export class Shortages {
     // The visitors of an anonymous namespace could use up the reserve of the whole shard.
     if (full.limit === "budget" && growths.some(({ key }) => isAnonymousNamespace(chargedNamespaceOf(key))))
       return { kind: "kept", ...full };
-    const { budgetBytes, kept, occupancy } = this.#deps;
+    const { budgetBytes, kept, occupancy, uploads } = this.#deps;
     const { limit, namespace, missingBytes } = full;
     const added = { data: 0, record: 0, pinned: 0, counter: 0, shortening: 0 } satisfies Added;
     for (const growth of growths) added[kept.purposeOf(growth, limit)] += kept.addedBytes(growth);
     const limitBytes = namespace === undefined ? budgetBytes : occupancy.quota(namespace);
-    const lack = lackBeyondReserve(added, missingBytes, limitBytes, occupancy.held(namespace));
+    const held = occupancy.held(namespace);
+    const lack = lackBeyondReserve(added, missingBytes, limitBytes, held, uploads.shorteningBytes(namespace));
     return lack && { kind: "kept", ...full, missingBytes: lack.missingBytes, isForRecord: lack.purpose === "record" };
   }
 }
@@ -210,6 +219,8 @@ interface FullLimit extends Pick<KeptShortage, "namespace" | "missingBytes"> {
 
 /** The data below one limit. */
 interface ShareCounts {
+  /** The namespace whose quota is the limit. */
+  readonly namespace?: string | undefined;
   readonly bytes: number;
   readonly pinnedBytes: number;
   /** Counts the kept bytes, with those of writes in flight. */

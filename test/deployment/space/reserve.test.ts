@@ -2,8 +2,8 @@
 // so does every write that adds no data.
 
 import { describe, expect, test } from "vitest";
-import { bytes, Halo, HaloFullError, text } from "../../../client/index.ts";
-import { ORIGIN, type Variables } from "../../support/platform/deployment.ts";
+import { bytes, Halo, HaloFullError, op, text } from "../../../client/index.ts";
+import { ORIGIN, TOKEN, type Variables } from "../../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../../support/platform/fixture.ts";
 import { releaseWith } from "../../support/platform/isolate.ts";
 import { scoped, tokensVariable } from "../../unit/worker/access/tokens.ts";
@@ -110,6 +110,64 @@ describe.each(Object.entries(LIMITS))("in a full %s", (_, variablesOf) => {
       }
       await halo.set("copy", new Uint8Array(2 * MB), bytes);
     }));
+
+  describe("a large value that is shortened beside 300 kB of kept records", () => {
+    async function store(halo: Halo, reportBytes: number): Promise<void> {
+      await halo.set("ada:code", new Uint8Array(300_000), bytes);
+      await halo.getAndDelete("ada:code", bytes, { idempotencyKey: "once" });
+      await halo.set("ada:report", new Uint8Array(reportBytes), bytes, { sourceVersion: 1 });
+    }
+    const shorten = (halo: Halo, size: number, sourceVersion: number) =>
+      halo.set("ada:report", new Uint8Array(size), bytes, { sourceVersion, idempotencyKey: `v${sourceVersion}` });
+
+    /** Begins to replace the value, and returns the function that ends the upload. */
+    async function openUpload({ deployment, time }: Cluster, size: number): Promise<() => Promise<number>> {
+      const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
+      const writer = writable.getWriter();
+      const headers = { Authorization: `Bearer ${TOKEN}` };
+      const request = { method: "PUT", headers, body: readable, duplex: "half" } as const;
+      const response = deployment.fetch(`${ORIGIN}/v1/kv/ada:report`, request);
+      void writer.write(new Uint8Array(size));
+      await time.pass(2_000);
+      return async () => {
+        void writer.close();
+        return (await response).status;
+      };
+    }
+
+    test("may have a chosen key, and so may the writes that follow it", () =>
+      withLimit(4 * MB, async ({ halo }) => {
+        await store(halo, 2.5 * MB);
+        for (let version = 2; version < 8; version++) {
+          await shorten(halo, 2.5 * MB - version * 50_000, version);
+          expect(await halo.increment("ada:report:edits", 1, { idempotencyKey: `${version}` })).toBe(version - 1);
+        }
+      }));
+
+    test("may have an end user's chosen key", () =>
+      withLimit(6 * MB, async (cluster) => {
+        await store(userOf(cluster), 2.5 * MB);
+        await shorten(userOf(cluster), 2.4 * MB, 2);
+      }));
+
+    test("takes no space from other keys while it is uploaded, and gives them none", () =>
+      withLimit(4 * MB, async (cluster) => {
+        const { halo } = cluster;
+        await halo.increment("views");
+        await halo.set("coupon", new Uint8Array(800_000), bytes);
+        await store(halo, 2.5 * MB);
+        const end = await openUpload(cluster, 2.4 * MB);
+        expect(await bytesOf(cluster)).toBeGreaterThan(5 * MB);
+        await halo.increment("views", 1, { idempotencyKey: "visit" });
+        const read = halo.transaction(
+          { onSuccess: [op.increment("views"), op.get("coupon", bytes)] },
+          { idempotencyKey: "read" },
+        );
+        expect(await fits(read)).toBe(false);
+        expect(await fits(halo.set("other", "x"))).toBe(false);
+        expect(await end()).toBeLessThan(300);
+      }));
+  });
 
   test("an end user shortens a large value only within half of the application's part", () =>
     withLimit(20 * MB, async (cluster) => {
