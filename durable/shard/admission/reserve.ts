@@ -10,6 +10,7 @@
 // A counter that exists may always gain digits, of which it has at most NUMBER_CHARS_MAX.
 
 import { RESERVE_STEP_BYTES_MAX, RESERVE_STEP_SHARE, SHORTENING_BYTES_MAX } from "../../../common/keys/budget.ts";
+import type { NamespaceSize } from "../../wire/move-protocol.ts";
 
 /** What the bytes of a write are for. `data` gets no reserve. */
 export type Purpose = "data" | "record" | "pinned" | "counter" | "shortening";
@@ -30,6 +31,18 @@ export interface Lack {
   readonly missingBytes: number;
 }
 
+function stepBytesOf(limitBytes: number): number {
+  return Math.min(limitBytes * RESERVE_STEP_SHARE, RESERVE_STEP_BYTES_MAX);
+}
+
+/** How many bytes of this data may be in the reserve: those of kept records, locks and rate limits, up to their steps. */
+export function reservableBytes(limitBytes: number, sizes: readonly NamespaceSize[]): number {
+  const recordBytes = sizes.reduce((sum, size) => sum + (size.recordBytes ?? 0), 0);
+  const pinnedBytes = sizes.reduce((sum, size) => sum + size.pinnedBytes, 0);
+  const stepBytes = stepBytesOf(limitBytes);
+  return Math.min(2 * stepBytes, Math.min(stepBytes, recordBytes) + pinnedBytes);
+}
+
 function totalOf({ data, record, pinned, counter, shortening }: Added): number {
   return data + record + pinned + counter + shortening;
 }
@@ -45,7 +58,7 @@ export function lackBeyondReserve(
   held: Held,
   shorteningBytes: number,
 ): Lack | undefined {
-  const stepBytes = Math.min(limitBytes * RESERVE_STEP_SHARE, RESERVE_STEP_BYTES_MAX);
+  const stepBytes = stepBytesOf(limitBytes);
   // Leaves out the records that give way. They count towards the limit, and would otherwise use up the reserve.
   const excessBytes = held.keptBytes + totalOf(added) - limitBytes;
   const lastingBytes = excessBytes - shorteningBytes;

@@ -169,6 +169,21 @@ describe.each(Object.entries(LIMITS))("in a full %s", (_, variablesOf) => {
       }));
   });
 
+  test.for(["{a}", "{b}"])("a resize moves the hash tag %s, which has used the reserve", (tag) =>
+    withLimit(200_000, async ({ deployment, halo, operator }) => {
+      await halo.setMany(Array.from({ length: 20 }, (_, at) => [`other:${at}`, at] as const));
+      await halo.increment(`${tag}views`);
+      await fill(halo, 3_000, tag);
+      await untilFull((at) => halo.increment(`${tag}views`, 0, { idempotencyKey: `${at}` }));
+      deployment.deploy({ HALO_SHARDS: "1-2" });
+      await operator.change({ kind: "resize", shards: 2 });
+      const owners = await operator.slots();
+      expect(owners.filter((owner) => owner === 1)).toHaveLength(owners.length / 2);
+      expect((await operator.shards())[1]?.bytes).toBeGreaterThan(200_000);
+      expect(await halo.get(`${tag}views`)).toBe(1);
+    }),
+  );
+
   test("an end user shortens a large value only within half of the application's part", () =>
     withLimit(20 * MB, async (cluster) => {
       const user = userOf(cluster);

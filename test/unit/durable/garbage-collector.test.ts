@@ -451,6 +451,17 @@ describe("eviction", () => {
     expect([takes(100, true), takes(1_000, true), takes(100, false)]).toEqual([true, false, false]);
   });
 
+  test("only a new shard takes a slot into its reserve, and only as far as writes could have filled that", () => {
+    const { admission } = new CollectedShard({ storageBytesMax: 16_000, namespaces: NO_NAMESPACES });
+    const takes = (bytes: number, recordBytes: number, pinnedBytes: number, isNewShard = true) => {
+      const namespaces = [{ namespace: "", bytes, recordBytes, pinnedBytes, sourceQuotaShare: 0 }];
+      return admission.arrivalProblem({ bytes, keptBytes: bytes, namespaces }, [], isNewShard) === undefined;
+    };
+    expect([takes(17_000, 5_000, 0), takes(18_000, 5_000, 3_000)]).toEqual([true, true]);
+    expect([takes(17_001, 5_000, 0), takes(18_001, 5_000, 3_000), takes(16_001, 0, 0)]).not.toContain(true);
+    expect(takes(17_000, 5_000, 0, false)).toBe(false);
+  });
+
   test.each([
     { bytes: 9_000, evict: true, isFull: false },
     { bytes: 9_500, evict: true, isFull: true },
