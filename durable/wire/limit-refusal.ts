@@ -10,6 +10,9 @@ export const LIMIT_REASONS: Readonly<Record<StorageLimit, string>> = {
   quota: "the free plan's daily quota of rows written is used up, and resets at 00:00 UTC",
 };
 
+/** Why it takes time, and no purge, to free a limit that kept idempotency records fill. */
+export const RECORDS_STAY = "the records of chosen idempotency keys stay for 24 hours";
+
 const VOLUME_REASON = "the container's volume is nearly full: enlarge it, or delete values";
 
 /** Says whether all shards share the space that is used up. Another shard would then add none. */

@@ -3,6 +3,7 @@
 
 import { END_USER_SHARE, KEPT_WARN_SHARE } from "../../common/keys/budget.ts";
 import { ACCOUNT_CURE, PLAN_LIMITS } from "../../common/plan-limits.ts";
+import { RECORDS_STAY } from "../../durable/wire/limit-refusal.ts";
 import type { Refusing } from "../../durable/wire/status.ts";
 import type { ClusterView, ShardView } from "./admin-schemas.ts";
 import { replicasOf } from "./limit-advice.ts";
@@ -11,7 +12,7 @@ import { atMost, type Counted } from "./upper-bound.ts";
 /** A container keeps all replicas on one volume, so another shard or a successor would only need more of it. */
 export const ENLARGE_VOLUME = "enlarge the volume: see docs/operate/container.md#memory-and-disk";
 export const FREE_DATABASE = "free storage in the account or on the disk, then delete values or add a shard";
-const RAISE_QUOTA = "raise the namespace's quotaBytesPerShard in HALO_NAMESPACES, or delete values";
+const RAISE_QUOTA = "raise the namespace's quotaBytesPerShard in HALO_NAMESPACES";
 const AWAIT_MOVES = "wait until the resize has moved this shard's data";
 const END_PINNED = "release or purge locks and rate limits, or wait until they expire";
 const REFUSED = "writes are being refused";
@@ -104,7 +105,7 @@ interface Limit extends Pick<StorageProblem, "advice" | "shard"> {
 function limitOf(
   { moves }: ClusterView,
   { shard, cure }: Capacity,
-  { limit, namespace = "" }: Pick<Refusing, "limit" | "namespace">,
+  { limit, namespace = "", isOfRecords }: Pick<Refusing, "limit" | "namespace" | "isOfRecords">,
 ): Limit {
   switch (limit) {
     case "budget":
@@ -117,7 +118,7 @@ function limitOf(
       return {
         shard,
         name: namespace === "" ? "the default namespace's quota" : `the quota of "${namespace}"`,
-        advice: RAISE_QUOTA,
+        advice: `${RAISE_QUOTA}, or ${isOfRecords === true ? `wait, because ${RECORDS_STAY}` : "delete values"}`,
       };
     case "pinned":
       return { shard, name: "the share for locks and rate limits", advice: END_PINNED };
@@ -154,9 +155,7 @@ function nearLimitsOf(view: ClusterView): NearLimit[] {
     const found = fullest(view.shards, shareOf);
     if (found === undefined || shareOf(found) < KEPT_WARN_SHARE) return [];
     const { fullestQuota, isUpperBound } = found;
-    return [
-      { ...limitOf(view, found, { limit, namespace: fullestQuota?.namespace }), share: shareOf(found), isUpperBound },
-    ];
+    return [{ ...limitOf(view, found, { ...fullestQuota, limit }), share: shareOf(found), isUpperBound }];
   };
   const isVolumeLow = replicasOf(view.shards).some(({ volumeLow }) => volumeLow === true);
   return [

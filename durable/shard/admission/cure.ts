@@ -3,6 +3,7 @@
 
 import { END_USER_SHARE, FREE_STORAGE_BYTES_MAX, STORAGE_BYTES_LIMIT } from "../../../common/keys/budget.ts";
 import { SHARDS_MAX } from "../../../routing/topology/cluster-config.ts";
+import { RECORDS_STAY } from "../../wire/limit-refusal.ts";
 import type { StorageOptions } from "../host/replica-options.ts";
 import type { KeptShortage, RecordsCause } from "./shortage.ts";
 
@@ -18,7 +19,7 @@ export function fullReason(shortage: FullLimit, cure: string, records?: RecordsC
   if (records === undefined) return reason;
   const { mayFreeValues, returnsMs } = records;
   if (returnsMs === undefined) return `${reason}. The write needs space for the record of its idempotency key`;
-  const returns = `the records of chosen idempotency keys stay for 24 hours, and their space begins to return by ${new Date(returnsMs).toISOString()}`;
+  const returns = `${RECORDS_STAY}, and their space begins to return by ${new Date(returnsMs).toISOString()}`;
   // No purge frees these records, so waiting takes the place of the advice to remove values.
   return mayFreeValues ? `${reason}. Or wait: ${returns}` : reason.replace(FREE_SPACE, `wait, because ${returns}`);
 }
@@ -47,11 +48,12 @@ interface Shape {
   readonly hasVolume: boolean;
 }
 
-/** The cure for a shard whose budget is full of kept data. */
-export function budgetCure(options: StorageOptions, shape: Shape): string {
+/** The cure for a shard whose budget is full of kept data. `isOfRecords`: the result of `isFullOfRecords`. */
+export function budgetCure(options: StorageOptions, shape: Shape, isOfRecords = false): string {
+  const first = isOfRecords ? `wait, because ${RECORDS_STAY}` : FREE_SPACE;
   const ways = waysToGrow(options, shape);
-  if (ways.length === 0) return FREE_SPACE;
-  return `${FREE_SPACE}. Or ${ways.join(", or ")}${shape.hasVolume ? ", and enlarge the volume to match" : ""}`;
+  if (ways.length === 0) return first;
+  return `${first}. Or ${ways.join(", or ")}${shape.hasVolume ? ", and enlarge the volume to match" : ""}`;
 }
 
 function waysToGrow({ shardsOnPlan, storageBytesMax }: StorageOptions, { shards, isDivisible }: Shape): string[] {

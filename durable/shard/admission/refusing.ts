@@ -9,7 +9,7 @@ import type { Store } from "../../store/store.ts";
 import type { Refusing } from "../../wire/status.ts";
 import type { StorageOptions } from "../host/replica-options.ts";
 import { keptBytesOf } from "./kept-data.ts";
-import { quotaOf } from "./storage-limits.ts";
+import { isQuotaOfRecords, quotaOf } from "./storage-limits.ts";
 
 /** The size of an ordinary small write, such as a session with its key. */
 const SMALL_WRITE_BYTES = 1024;
@@ -32,7 +32,14 @@ interface Situation {
   readonly nowMs: number;
 }
 
-export function refusingOf(
+export function refusingOf(options: StorageOptions, situation: Situation): Refusing | undefined {
+  const found = refusingLimitOf(options, situation);
+  if (found?.limit !== "quota") return found;
+  const isOfRecords = isQuotaOfRecords(options, situation.counters.usage.of(found.namespace ?? ""));
+  return isOfRecords ? { ...found, isOfRecords } : found;
+}
+
+function refusingLimitOf(
   options: StorageOptions,
   { counters, last, mayHaveDeadRows, nowMs }: Situation,
 ): Refusing | undefined {

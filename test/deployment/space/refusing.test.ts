@@ -62,6 +62,50 @@ describe.each([
     }));
 });
 
+describe.each([
+  ["a quota", quotaOf("shop", 100_000), "quotaBytesPerShard", quotaOf("shop", 200_000)],
+  ["the budget", { HALO_STORAGE_BYTES_MAX: "100000" }, "HALO_STORAGE_BYTES_MAX", { HALO_STORAGE_BYTES_MAX: "200000" }],
+])("the advice for %s", (_, variables, setting, raised) => {
+  const WAIT = "wait, because the records of chosen idempotency keys stay for 24 hours";
+  const count = (shop: Halo, at: number) => shop.increment("usage", 1, { idempotencyKey: `event-${at}` });
+
+  async function expectAdviceToWait(cluster: Cluster): Promise<void> {
+    for (const command of ["status", "doctor"]) {
+      const printed = (await runCli(cluster, [command])).output.replace(/\s+/g, " ");
+      expect(printed).toContain(WAIT);
+      expect(printed).toContain(setting);
+      expect(printed).not.toMatch(/delete (or purge )?values|"evict"/);
+    }
+  }
+
+  test.each<[string, (cluster: Cluster) => unknown]>([
+    ["wait", ({ time }) => time.pass(25 * 3_600_000)],
+    ["raise the limit", ({ deployment }) => deployment.deploy(raised)],
+  ])("that kept records fill is to %s, which works", (_, follow) =>
+    withShop(variables, async (cluster, shop) => {
+      let at = 0;
+      while (((await cluster.operator.shards())[0]?.bytes ?? 0) < 80_000)
+        await Promise.all(Array.from({ length: 20 }, () => count(shop, at++)));
+      await expectAdviceToWait(cluster);
+      while (await count(shop, at++).catch(() => false));
+      await expectAdviceToWait(cluster);
+      await cluster.operator.untilHibernated();
+      await expectAdviceToWait(cluster);
+      await follow(cluster);
+      await count(shop, at);
+      await shop.set("another", "x".repeat(1_000));
+    }),
+  );
+
+  test("that values fill beside some kept records is to delete values", () =>
+    withShop(variables, async (cluster, shop) => {
+      for (let at = 0; at < 100; at++) await count(shop, at);
+      await fill(shop);
+      expect(await status(cluster)).toMatch(/delete (or purge )?values/);
+      expect(await status(cluster)).not.toContain(WAIT);
+    }));
+});
+
 test("the idempotency records of small writes count, although kept data stays below the quota", () =>
   withShop(quotaOf("shop", 20_000), async (cluster, shop) => {
     for (let at = 0; await shop.set(`${at}`, true).catch(() => false); at++);
