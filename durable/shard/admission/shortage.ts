@@ -19,6 +19,7 @@ import type { KeptData } from "./kept-data.ts";
 import type { Occupancy } from "./occupancy.ts";
 import type { OpenUploads } from "./open-uploads.ts";
 import { type Added, lackBeyondReserve } from "./reserve.ts";
+import { isFullOfRecords } from "./storage-limits.ts";
 
 /** The kept idempotency records below a limit that has refused a write. */
 export interface RecordsCause {
@@ -64,8 +65,6 @@ interface ShortagesDeps extends Ports<"volumeShare"> {
   readonly budgetBytes: number;
 }
 
-/** With fewer bytes of values for each byte of records, a refusal does not advise to remove values. */
-const VALUES_SHARE_MIN = 1 / 8;
 const UNKNOWN = Number.POSITIVE_INFINITY;
 
 export class Shortages {
@@ -119,14 +118,15 @@ export class Shortages {
   /** Returns what kept idempotency records have to do with the shortage, or undefined if they hardly matter. */
   recordsCause({ limit, namespace, isForRecord, missingBytes }: KeptShortage, nowMs: number): RecordsCause | undefined {
     if (limit === "pinned") return undefined;
-    const { occupancy, store } = this.#deps;
-    const { keptBytes, pinnedBytes, recordBytes } = occupancy.held(namespace);
+    const { budgetBytes, occupancy, store } = this.#deps;
+    const limitBytes = namespace === undefined ? budgetBytes : occupancy.quota(namespace);
+    const held = occupancy.held(namespace);
+    const { keptBytes, pinnedBytes, recordBytes } = held;
     const valueBytes = keptBytes - pinnedBytes - recordBytes;
     const needsExpiry = missingBytes > valueBytes && missingBytes <= valueBytes + recordBytes;
     if (isForRecord !== true && !needsExpiry && recordBytes <= valueBytes) return undefined;
     return {
-      // A few values beside many records would make room only for a moment, and may be the counters that the records protect.
-      mayFreeValues: !needsExpiry && valueBytes >= recordBytes * VALUES_SHARE_MIN,
+      mayFreeValues: !needsExpiry && !isFullOfRecords(held, limitBytes),
       returnsMs: recordBytes === 0 ? undefined : store.usage.recordExpiryMs(namespace, nowMs),
     };
   }
