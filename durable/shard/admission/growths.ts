@@ -17,20 +17,35 @@ import { ByteSums } from "./byte-sums.ts";
 const ENCODED_TYPE_BYTES_MAX = 2 * CONTENT_TYPE_BYTES_MAX;
 
 /** The bytes that a write adds to an outcome which returns its value. No outcome returns metadata or tags. */
-export function returnableBytes({ valueBytes, contentType = "" }: Pick<Growth, "valueBytes" | "contentType">): number {
+function returnableBytes({ valueBytes, contentType = "" }: Pick<Growth, "valueBytes" | "contentType">): number {
   return valueBytes + utf8Length(contentType);
 }
 
 export class Growths {
   readonly #store: Store;
   /**
-   * By key: the `returnableBytes` of the values in flight. A caller could otherwise send many writes that
-   * return such a value, and their records would all be admitted as small ones.
+   * By key: the writes in flight, and the most `returnableBytes` that one of them sets. A caller could otherwise send many writes
+   * that return such a value, and their records would all be admitted as small ones.
    */
-  readonly valuesInFlight = new ByteSums();
+  readonly #replacing = new Map<string, { writes: number; bytesMax: number }>();
+  /** By key: the `returnableBytes` of the appends in flight. */
+  readonly #appending = new ByteSums();
 
   constructor(store: Store) {
     this.#store = store;
+  }
+
+  /** Notes that a write is in flight (1), or no longer is (-1). */
+  count(growth: Growth, sign: 1 | -1): void {
+    const { key } = growth;
+    const bytes = returnableBytes(growth);
+    if (growth.isAppended === true) {
+      this.#appending.add(key, sign * bytes);
+      return;
+    }
+    const { writes, bytesMax } = this.#replacing.get(key) ?? { writes: 0, bytesMax: 0 };
+    if (writes + sign === 0) this.#replacing.delete(key);
+    else this.#replacing.set(key, { writes: writes + sign, bytesMax: Math.max(bytesMax, bytes) });
   }
 
   /** For a step of a transaction, these are the rows of this shard's part. */
@@ -68,7 +83,7 @@ export class Growths {
   #valueBytesOf({ slot, key }: Pick<KeyMutation, "slot" | "key">): number {
     const row = this.#store.peek(slot, key);
     const storedBytes = row && returnableBytes({ valueBytes: valueSize(row), contentType: row.contentType });
-    return (storedBytes ?? 0) + this.valuesInFlight.of(key);
+    return Math.max(storedBytes ?? 0, this.#replacing.get(key)?.bytesMax ?? 0) + this.#appending.of(key);
   }
 }
 

@@ -113,7 +113,7 @@ export interface ScheduledStore {
 
 export class PassSchedule {
   readonly orphans = new OrphanList();
-  readonly slotSizes = new SlotSizes(() => this.#recordedSpread);
+  readonly slotSizes = new SlotSizes();
   readonly #store: ScheduledStore;
   /** From when each request counts. A request stays until a pass has answered it. */
   readonly #requests = new Map<Reason, number>();
@@ -141,12 +141,12 @@ export class PassSchedule {
   }
 
   /**
-   * The spread that an earlier leader has counted, until a write comes after its debt is paid. A shard that no split can divide
-   * would otherwise count its slots again at each start.
+   * How the kept data is spread over slots. Before this leader's first pass, an earlier leader's count serves until its debt is
+   * paid. A shard that no split can divide would otherwise count its slots again at each start.
    */
-  get #recordedSpread(): SlotSpread | undefined {
-    const { clockMs, passPace } = this.#store;
-    return passPace !== undefined && clockMs < passPace.paidMs ? passPace.spread : undefined;
+  spreadAt(nowMs: number): SlotSpread | undefined {
+    if (this.#report !== undefined) return this.slotSizes.spread;
+    return debtOf(this.pace, nowMs) > 0 ? this.pace.spread : undefined;
   }
 
   /** From when the request for this reason counts, or undefined if there is none. */

@@ -7,6 +7,7 @@
 // Kept records stop first, because no purge frees them: they must not end the rate limits for a day. Records and pinned
 // rows may each have one step of their own, however far other data is above the limit, as it is after a quota was lowered.
 // The parts that shorten a value take nothing from these steps, because at least their space is about to return.
+// The locks and rate limits of anonymous namespaces stop half a step earlier, so that a flood leaves space for the others.
 // A counter that exists may always gain digits, of which it has at most NUMBER_CHARS_MAX.
 
 import { RESERVE_STEP_BYTES_MAX, RESERVE_STEP_SHARE, SHORTENING_BYTES_MAX } from "../../../common/keys/budget.ts";
@@ -23,6 +24,13 @@ export interface Held {
   readonly keptBytes: number;
   readonly recordBytes: number;
   readonly pinnedBytes: number;
+}
+
+interface Claim extends Held {
+  /** The part of `keptBytes` that shortens values. */
+  readonly shorteningBytes: number;
+  /** Whether an anonymous namespace asks for the reserve of the whole shard. Any visitor can flood such a namespace. */
+  readonly isAnonymous: boolean;
 }
 
 /** The part of a write that finds no space, and how many bytes would have to go. */
@@ -49,14 +57,13 @@ function totalOf({ data, record, pinned, counter, shortening }: Added): number {
 
 /**
  * Returns what does not fit, or undefined if the reserve covers the write. `missingBytes`: how far the whole write would
- * exceed the limit if all evictable values were gone. `shorteningBytes`: the part of `held` that shortens values.
+ * exceed the limit if all evictable values were gone.
  */
 export function lackBeyondReserve(
   added: Added,
   missingBytes: number,
   limitBytes: number,
-  held: Held,
-  shorteningBytes: number,
+  { shorteningBytes, isAnonymous, ...held }: Claim,
 ): Lack | undefined {
   const stepBytes = stepBytesOf(limitBytes);
   // Leaves out the records that give way. They count towards the limit, and would otherwise use up the reserve.
@@ -67,9 +74,10 @@ export function lackBeyondReserve(
     { purpose: "record", missingBytes: Math.min(lastingBytes, held.recordBytes + added.record) - stepBytes },
     {
       purpose: "pinned",
-      missingBytes: Math.min(lastingBytes - stepBytes, held.pinnedBytes + added.pinned) - stepBytes,
+      missingBytes:
+        Math.min(lastingBytes - stepBytes, held.pinnedBytes + added.pinned) - (isAnonymous ? stepBytes / 2 : stepBytes),
     },
-    { purpose: "shortening", missingBytes: excessBytes - 2 * stepBytes - SHORTENING_BYTES_MAX },
+    { purpose: "shortening", missingBytes: excessBytes - (isAnonymous ? 0 : 2 * stepBytes + SHORTENING_BYTES_MAX) },
   ];
   return lacks.find((lack) => added[lack.purpose] > 0 && lack.missingBytes > 0);
 }

@@ -199,16 +199,15 @@ export class Shortages {
   /** Returns the shortage of a limit that is full of kept data, unless the reserve covers the write. */
   #ofKept(growths: readonly Growth[], full: FullLimit, isEndUser: boolean): KeptShortage | undefined {
     if (isEndUser) return { kind: "kept", ...full, isForRecord: hasRecord(growths) };
-    // The visitors of an anonymous namespace could use up the reserve of the whole shard.
-    if (full.limit === "budget" && growths.some(({ key }) => isAnonymousNamespace(chargedNamespaceOf(key))))
-      return { kind: "kept", ...full };
     const { budgetBytes, kept, occupancy, uploads } = this.#deps;
     const { limit, namespace, missingBytes } = full;
     const added = { data: 0, record: 0, pinned: 0, counter: 0, shortening: 0 } satisfies Added;
     for (const growth of growths) added[kept.purposeOf(growth, limit)] += kept.addedBytes(growth);
     const limitBytes = namespace === undefined ? budgetBytes : occupancy.quota(namespace);
     const held = occupancy.held(namespace);
-    const lack = lackBeyondReserve(added, missingBytes, limitBytes, held, uploads.shorteningBytes(namespace));
+    const isAnonymous = limit === "budget" && growths.some(({ key }) => isAnonymousNamespace(chargedNamespaceOf(key)));
+    const shorteningBytes = uploads.shorteningBytes(namespace);
+    const lack = lackBeyondReserve(added, missingBytes, limitBytes, { ...held, shorteningBytes, isAnonymous });
     return lack && { kind: "kept", ...full, missingBytes: lack.missingBytes, isForRecord: lack.purpose === "record" };
   }
 }

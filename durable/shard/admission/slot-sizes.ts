@@ -12,12 +12,6 @@ export class SlotSizes {
   /** Bytes by slot, as counted so far by the pass that is under way. */
   #counting: Map<number, number> | undefined;
   #isRecountWanted = false;
-  readonly #recorded: () => SlotSpread | undefined;
-
-  /** `recorded` gives the spread until a pass has ended in this leadership. */
-  constructor(recorded: () => SlotSpread | undefined) {
-    this.#recorded = recorded;
-  }
 
   /** Whether a decision rests on the result, so that passes should keep it fresh. */
   get isRecountWanted(): boolean {
@@ -30,9 +24,8 @@ export class SlotSizes {
 
   /** How the kept data is spread over slots. Undefined if that is unknown, or if the shard has no such data. */
   get spread(): SlotSpread | undefined {
-    if (this.#counted === undefined) return this.#recorded();
     let [largestSlot, largestBytes, allBytes] = [0, 0, 0];
-    for (const [slot, bytes] of this.#counted) {
+    for (const [slot, bytes] of this.#counted ?? []) {
       allBytes += bytes;
       if (bytes > largestBytes) [largestSlot, largestBytes] = [slot, bytes];
     }

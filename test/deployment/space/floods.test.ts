@@ -129,3 +129,67 @@ test("a limit that records have filled does not advise to remove the counter tha
     expect(message).toMatch(/wait, because the records/);
     expect(message).not.toMatch(/delete or purge|evict/);
   }));
+
+test("a login limit in an anonymous namespace still limits in a full shard", () =>
+  withCluster({ ...ONE, HALO_STORAGE_BYTES_MAX: "2000000" }, async (cluster) => {
+    cluster.deployment.releaseOf = () => SMALL;
+    const { halo } = cluster;
+    await halo.namespace("anon.c").increment("n", 9);
+    for (const size of [100_000, 3_000, 150, 1])
+      await untilFull((at) => halo.set(`${size}:${at}`, "x".repeat(size), text));
+    await halo.rateLimit("app", { limit: 5, windowMs: 3_600_000 });
+    let allowed = 0;
+    for (const _ of range(20))
+      if (
+        (
+          await halo
+            .namespace("anon.logins")
+            .rateLimit("ada@example.com", { limit: 5, windowMs: 3_600_000 }, { onUnavailable: "allow" })
+        ).allowed
+      )
+        allowed++;
+    expect({ allowed, counter: await fits(halo.namespace("anon.c").increment("n")) }).toEqual({
+      allowed: 5,
+      counter: true,
+    });
+  }));
+
+test("plain sets in flight do not make a small record too large", () =>
+  withCluster(quota(500_000), async (cluster) => {
+    const value = { text: "x".repeat(50_000) };
+    await post(cluster, [{ op: "set", key: "k", value }]);
+    const ops = [
+      ...range(10).map(() => ({ op: "set", key: "k", value })),
+      { op: "set", key: "k", value, returnPrevious: true, idempotencyKey: "e" },
+    ];
+    const found = [];
+    for (const _ of range(3)) found.push((await post(cluster, ops)).at(-1));
+    expect(found).toEqual([200, 200, 200]);
+  }));
+
+test("a shard that one hash tag had filled grows on a quiet site, once other keys have filled it", () =>
+  withCluster({ ...ONE, HALO_SHARDS: "1-4", HALO_STORAGE_BYTES_MAX: "4500000" }, async (cluster) => {
+    const { deployment, halo, operator, time } = cluster;
+    deployment.releaseOf = () => SMALL;
+    const set = (key: string, size: number) => ({ op: "set", key, value: { text: "x".repeat(size) } });
+    for (let first = 0; (await bytesOf(cluster)) < 4_050_000; first += 100)
+      await post(
+        cluster,
+        range(100).map((at) => set(`{shop}${first + at}`, 1_000)),
+      );
+    await time.pass(30_000);
+    await post(
+      cluster,
+      range(900).map((at) => ({ op: "delete", key: `{shop}${at}` })),
+    );
+    await time.pass(30_000);
+    await post(
+      cluster,
+      range(40).map((at) => set(`other${at}`, 40_000)),
+    );
+    for (const _ of range(3)) {
+      await time.pass(600_000);
+      await fits(halo.set("new", "x".repeat(40_000), text));
+    }
+    expect((await operator.shards()).length).toBeGreaterThan(1);
+  }));
