@@ -49,7 +49,7 @@ const COMMANDS: readonly Add[] = [
 ];
 
 const MORE = `
-In a project's folder, commands reach its deployment through Wrangler, or \`wrangler dev\` with --local. Select another cluster with HALO_URL and HALO_TOKEN.
+In a project's folder, commands reach its deployment through Wrangler, or \`wrangler dev\` with --local. Without a terminal, a command that writes data needs --remote or --local. Select another cluster with HALO_URL and HALO_TOKEN.
 Exit codes: 0 ok, 1 failed, 2 usage, 3 not reachable, 4 not authorized, 5 not found, 6 conflict, 7 outcome unknown, 8 unavailable.`;
 
 function visibleGlobalOptions(this: Help, command: Command): Option[] {
@@ -63,7 +63,11 @@ export function createProgram(surroundings: Surroundings): Command {
     .option("--json", "print JSON")
     .option("--verbose", "also show internals, such as shards, terms, epochs and slots")
     .addOption(new Option("--local", "use this project's running `wrangler dev` or Vite").conflicts(["remote", "url"]))
-    .addOption(new Option("--remote", "use the deployment of this project; the default").conflicts(["url"]))
+    .addOption(
+      new Option("--remote", "use this project's deployment; the default, but writes of data ask first").conflicts([
+        "url",
+      ]),
+    )
     .option("-e, --env <name>", "Wrangler environment")
     .option("--config <file>", "Wrangler configuration; default: the one in this folder")
     .option("--url <url>", "use the cluster at this URL; default: HALO_URL")

@@ -3,7 +3,13 @@
 import { type Command, CommanderError } from "commander";
 import { EXIT, type ExitCode, endingOf } from "./exit.ts";
 import { withPackageManager } from "./project/package-manager.ts";
-import { type ConnectToProject, type GlobalOptions, Session, type Surroundings } from "./session.ts";
+import {
+  type CommandTraits,
+  type ConnectToProject,
+  type GlobalOptions,
+  Session,
+  type Surroundings,
+} from "./session.ts";
 import { printable } from "./terminal/escape.ts";
 
 /** The work of a command. It gets the command's arguments, then its options together with the global ones. */
@@ -11,7 +17,7 @@ type Handler<Args extends readonly unknown[]> = (session: Session, ...args: Args
 
 type Action = (...args: unknown[]) => Promise<void>;
 /** Turns a handler into a command's action. */
-export type Start = <Args extends readonly unknown[]>(handler: Handler<Args>) => Action;
+export type Start = <Args extends readonly unknown[]>(handler: Handler<Args>, traits?: CommandTraits) => Action;
 
 /** The exit code of each program, once its action has ended. `run` reads it here. */
 const endings = new WeakMap<Command, ExitCode>();
@@ -21,12 +27,12 @@ const connectToProject: ConnectToProject = async (session, isRequired) =>
   (await import("./wrangler/admin.ts")).connectToProject(session, isRequired);
 
 export function starter(surroundings: Surroundings): Start {
-  return (handler) =>
+  return (handler, traits) =>
     async (...args) => {
       // Commander passes the arguments, the options, then the command.
       const command = args.at(-1) as Command;
       const options = command.optsWithGlobals<GlobalOptions>();
-      const session = new Session(surroundings, options, connectToProject);
+      const session = new Session(surroundings, options, connectToProject, traits);
       endings.set(
         rootOf(command),
         await ended(session, () => handler(session, ...(withOptions(args, options) as never))),

@@ -30,11 +30,14 @@ function addKeyCommands(kv: Command, start: Start): void {
       .option("--binding <binding>", "the binding, in place of the first argument")
       .addOption(new Option("-c, --config <file>").hideHelp())
       .action(
-        start(async (session, ...given: readonly unknown[]) => {
-          const { runKeyCommand } = await import("../kv/keys.ts");
-          const texts = given.filter((each) => typeof each === "string");
-          await runKeyCommand(session, name, texts, given.at(-1) as KeyOptions, (binding) => open(session, binding));
-        }),
+        start(
+          async (session, ...given: readonly unknown[]) => {
+            const { runKeyCommand } = await import("../kv/keys.ts");
+            const texts = given.filter((each) => typeof each === "string");
+            await runKeyCommand(session, name, texts, given.at(-1) as KeyOptions, (binding) => open(session, binding));
+          },
+          { writesData: name === "put" || name === "delete" },
+        ),
       );
 
   add("get", "[binding] [key]", "print a value").option("--text", "decode the value as UTF-8");
@@ -55,14 +58,18 @@ function addMigrationCommands(kv: Command, start: Start): void {
     add(name, description)
       .option("--wait <duration>", "time for KV's caches to expire; default: 2m", parseSeconds)
       .action(
-        start(async (session, binding: string, options: JobOptions) => {
-          const { runJob } = await import("../kv/job.ts");
-          if (options.repair === true)
-            await session.confirm(
-              `Overwrite Halo's entries of ${binding} where KV differs? If KV is stale, as after phase 4, this loses data.`,
-            );
-          await runJob(session, await open(session, binding), name, options);
-        }),
+        start(
+          async (session, binding: string, options: JobOptions) => {
+            const { runJob } = await import("../kv/job.ts");
+            const service = await open(session, binding);
+            if (options.repair === true)
+              await session.confirm(
+                `Overwrite Halo's entries of ${binding} where KV differs? If KV is stale, as after phase 4, this loses data.`,
+              );
+            await runJob(session, service, name, options);
+          },
+          { writesData: true },
+        ),
       );
 
   kv.command("status [binding]")
@@ -80,13 +87,16 @@ function addMigrationCommands(kv: Command, start: Start): void {
   addJob("repair", "copy the keys whose writes Halo has missed");
   addJob("reconcile", "export the writes that KV may lack, then compare").option(...restart);
   add("finish", "remove the markers of a migration").action(
-    start(async (session, binding: string) => {
-      await session.confirm(`Remove the markers of ${binding}? No deployed code may still write to both stores.`);
-      const { called } = await import("../kv/keys.ts");
-      const service = await open(session, binding);
-      await called(EXIT.unavailable, () => service.finishMigration());
-      if (session.out.isJson) session.out.json({ binding });
-      else session.out.line("the markers are removed");
-    }),
+    start(
+      async (session, binding: string) => {
+        const service = await open(session, binding);
+        await session.confirm(`Remove the markers of ${binding}? No deployed code may still write to both stores.`);
+        const { called } = await import("../kv/keys.ts");
+        await called(EXIT.unavailable, () => service.finishMigration());
+        if (session.out.isJson) session.out.json({ binding });
+        else session.out.line("the markers are removed");
+      },
+      { writesData: true },
+    ),
   );
 }

@@ -65,6 +65,8 @@ async function newToken(session: Session, id: string, options: NewOptions): Prom
   const { forNamespace: namespaces, prefix: prefixes, expires, rate, list } = options;
   const scopes = options.scope?.flatMap(parseScopes);
   if (scopes === undefined) throw usageError(`expected --scope, one or more of ${SCOPES.join(", ")}`);
+  // With a list, this command prints how to deploy it, which must name the Worker that Vite builds.
+  if (list !== undefined) (await import("../project/vite-environment.ts")).refuseViteEnvironment(session.options);
   const token = `halo_${id}_${newSecret()}`;
   const sha256 = createHash("sha256").update(token).digest("hex");
   const entry = {

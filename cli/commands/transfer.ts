@@ -36,9 +36,12 @@ export function addTransferCommands(program: Command, start: Start): void {
     )
     .option("--settings <file>", "write only the settings to this Wrangler configuration or .env file")
     .action(
-      start(async (session, file: string, options: ImportOptions) => {
-        const { importFrom } = await import("../transfer/import.ts");
-        await importFrom(session, file, options);
-      }),
+      start(
+        async (session, file: string, options: ImportOptions) => {
+          const { importFrom } = await import("../transfer/import.ts");
+          await importFrom(session, file, options);
+        },
+        { writesData: true },
+      ),
     );
 }

@@ -9,6 +9,7 @@ import { readEnvironment } from "../project/cf.ts";
 import { findConfiguration } from "../project/configuration.ts";
 import { checkEnvironment } from "../project/environments.ts";
 import { named } from "../project/files.ts";
+import { refuseViteEnvironment } from "../project/vite-environment.ts";
 import type { Session } from "../session.ts";
 import { openKV, replacedBindingsIn } from "./binding.ts";
 import { called } from "./keys.ts";
@@ -22,7 +23,7 @@ import { called } from "./keys.ts";
 export type BindingState = KVMigrationStatus | "kv-only" | "markers-left" | "halo-only";
 
 /** The options that select a project, its environment, and `wrangler dev` or the deployment. */
-type Selection = Pick<Session["options"], "config" | "env" | "local">;
+type Selection = Pick<Session["options"], "config" | "env" | "local" | "remote">;
 
 export interface Report {
   readonly binding: string;
@@ -50,6 +51,7 @@ export async function showStatus(session: Session, name: string | undefined): Pr
   const found = await findConfiguration(options.config);
   if (found === undefined) throw usageError("this folder has no Wrangler configuration: pass --config");
   checkEnvironment(found.config, options.env || undefined);
+  refuseViteEnvironment(options);
   const config = await readEnvironment(found.file, options);
   const replaced = replacedBindingsIn(config);
   const sources = [...replaced.values()];
@@ -82,7 +84,7 @@ async function deployedState(session: Session, binding: string): Promise<Binding
 
 /**
  * Describes the phase of a binding and its next steps. The suggested commands repeat the options in `selection`,
- * because a copied command would otherwise act on production. `listed` is the binding's entry in HALO_KV, and is
+ * because a copied command would otherwise act elsewhere, or fail. `listed` is the binding's entry in HALO_KV, and is
  * undefined for a service binding.
  */
 export function reportOf(
@@ -91,10 +93,11 @@ export function reportOf(
   selection: Selection = {},
   listed?: KVReplacement,
 ): Report {
-  const { config, env, local } = selection;
-  const project = `${config ? ` --config ${named(config)}` : ""}${env ? ` --env ${env}` : ""}`;
+  const { config, env, local, remote } = selection;
+  const project = `${config ? ` --config ${named(config)}` : ""}${env === undefined ? "" : ` --env ${env || '""'}`}`;
+  const place = local === true ? " --local" : remote === true ? " --remote" : "";
   const run = (command: string) => {
-    const target = local === true && command.startsWith("kv ") ? " --local" : "";
+    const target = command.startsWith("kv ") ? place : "";
     return `run \`npx halo-cache ${command} ${binding}${project}${target}\``;
   };
   const common = { binding, reads: "kv", hasMissedWrites: false } as const;

@@ -63,11 +63,17 @@ export function loadSelectedEnvironment(): void {
   load(undefined, (name) => name === "CLOUDFLARE_ENV");
 }
 
+/** Returns the variables of the process, without those that it has loaded from .env files. */
+export function shellVariables(): Variables {
+  const shell = { ...process.env };
+  for (const [name, { value, ofShell }] of loaded) if (shell[name] === value) shell[name] = ofShell;
+  return shell;
+}
+
 function load(environment: string | undefined, isWanted: (name: string) => boolean): void {
   // Expands without the results of an earlier call. They would fill a reference to a later line, which is empty for
   // Wrangler.
-  const shell = { ...process.env };
-  for (const [name, { value, ofShell }] of loaded) if (shell[name] === value) shell[name] = ofShell;
+  const shell = shellVariables();
   for (const [name, value] of Object.entries(expandedVariables(envFilesIn(".", environment).map(readText), shell))) {
     if (!isWanted(name)) continue;
     loaded.set(name, { value, ofShell: shell[name] });

@@ -16,12 +16,15 @@ export function environmentsOf(config: Config | undefined): readonly string[] {
   return isObject(named) ? Object.keys(named) : [];
 }
 
-/** Returns the environment that Wrangler reads and deploys: that in --env, or else that in CLOUDFLARE_ENV. */
+/**
+ * Returns the environment that Wrangler reads and deploys: that in --env, or else that in CLOUDFLARE_ENV. An empty --env
+ * is the top level. It stays empty if the variable is set, because Wrangler would follow that in place of `undefined`.
+ */
 export function selectedEnvironment(
   given: string | undefined,
   variables: Readonly<Record<string, string | undefined>>,
 ): string | undefined {
-  return given ?? (variables.CLOUDFLARE_ENV || undefined);
+  return variables.CLOUDFLARE_ENV ? (given ?? variables.CLOUDFLARE_ENV) : given || undefined;
 }
 
 /** Throws a usage error if the configuration lacks the environment. A change would otherwise create a mistyped one. */

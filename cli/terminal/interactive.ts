@@ -14,7 +14,7 @@ export function isCi(environment: Terminal["environment"]): boolean {
   return /^(true|1)$/i.test(environment.CI ?? "");
 }
 
-/** Whether a command may ask a question, which needs a terminal outside CI. */
+/** Whether a command may ask a question. That needs a terminal outside CI, whose input has not been read to its end. */
 export function isInteractive({ stdin, stderr, environment }: Terminal): boolean {
-  return stdin.isTTY && stderr.isTTY && !isCi(environment);
+  return stdin.isTTY && !stdin.destroyed && stderr.isTTY && !isCi(environment);
 }

@@ -17,6 +17,7 @@ import { type Input, inputName, openInput } from "../files/input.ts";
 import { type HomeRow, readHomes, selectorOf } from "../homes.ts";
 import { loadEnvFiles } from "../project/env-files.ts";
 import { selectedEnvironment } from "../project/environments.ts";
+import { refuseViteEnvironment } from "../project/vite-environment.ts";
 import { deploymentAdvice } from "../project/wrangler.ts";
 import { inNamespace } from "../scope.ts";
 import type { Session } from "../session.ts";
@@ -195,7 +196,11 @@ async function importSettings(session: Session, exported: unknown, file: string,
   const isEnvFile = file.endsWith(".env");
   // Uses the environment that Wrangler will deploy, and into which the values will be imported. Both also take
   // CLOUDFLARE_ENV from the project's .env files.
-  if (!isEnvFile) loadEnvFiles(env);
+  if (!isEnvFile) {
+    // Checks both folders, because Halo's Worker may be in a folder beside the application that Vite builds.
+    for (const config of [undefined, file]) refuseViteEnvironment({ config, env });
+    loadEnvFiles(env);
+  }
   const environment = isEnvFile ? env : selectedEnvironment(env, session.surroundings.environment);
   const changed = await writeSettings(exported, file, environment);
   if (out.isJson) return out.json({ file, environment, changed });

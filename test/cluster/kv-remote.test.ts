@@ -37,7 +37,7 @@ async function backfill(files: Readonly<Record<string, string>>, ...options: rea
     WRANGLER_SEND_METRICS: "false",
     CLOUDFLARE_API_BASE_URL: `http://${LOOPBACK}:${(api.address() as AddressInfo).port}`,
   };
-  const args = [path.join(projectRoot, "cli/main.ts"), "kv", "backfill", "SESSIONS", "--json", ...options];
+  const args = [path.join(projectRoot, "cli/main.ts"), "kv", "backfill", "SESSIONS", "--remote", "--json", ...options];
   const child = spawn(process.execPath, args, { cwd: directory, env, stdio: ["ignore", "pipe", "pipe"] });
   onTestFinished(() => void child.kill());
   const [stdout, stderr, [status]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, "close")]);

@@ -267,6 +267,18 @@ test("settings go into the environment that a .env file selects for Wrangler", a
   }
 });
 
+test("settings need --env if .env.production selects an environment for Vite", async () => {
+  const configuration = path.join(path.dirname(file), "wrangler.json");
+  const vars = { HALO_DEFAULT_CONSISTENCY: "eventual" };
+  await writeFile(path.join(path.dirname(file), ".env.production"), "CLOUDFLARE_ENV=live\n");
+  await writeFile(configuration, JSON.stringify({ vars, env: { live: { vars } } }, null, 2));
+  const args = ["import", file, "--settings", configuration];
+  expect(await runCli(cluster, args)).toMatchObject(refused(EXIT.usage, "pass --env live"));
+  await runCli(cluster, [...args, "--env", ""]);
+  const after = JSON.parse(await textOf(configuration));
+  expect([after.vars.HALO_DEFAULT_CONSISTENCY, after.env.live.vars]).toEqual(["", vars]);
+});
+
 test("--force does not replace an export of KV data if --format is forgotten", async () => {
   await rm(file);
   await cluster.halo.namespace("kv.sessions").set("key", "value");

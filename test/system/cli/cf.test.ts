@@ -160,7 +160,7 @@ test("token new does not run the configuration, whose output would follow the to
 test("commands reach the Worker of the mode, and a mistyped mode reaches none", async () => {
   const services = [{ binding: "S", service: "sessions", entrypoint: "HaloKV" }];
   const { reached } = await migrated((mode) => ({ ...INSIDE, services, name: mode === "staging" ? mode : "shop" }));
-  for (const line of ["count", "count --env staging", "count --env stagin", "kv put S a 1"])
+  for (const line of ["count", "count --env staging", "count --env stagin", "kv put S a 1 --remote"])
     await halo(line.split(" "));
   expect(reached).toEqual(["shop", "staging", "sessions"]);
 });

@@ -124,8 +124,8 @@ describe("the commands for KV's keys", () => {
       delete: () => Promise.reject(new Error("Network connection lost.")),
     };
     expect((await kv("get", "SESSIONS", "a")).status).toBe(EXIT.notFound);
-    expect((await kv("put", "SESSIONS", "a", "1")).status).toBe(EXIT.usage);
-    expect((await kv("delete", "SESSIONS", "a")).status).toBe(EXIT.unknownOutcome);
+    expect((await kv("put", "SESSIONS", "a", "1", "--remote")).status).toBe(EXIT.usage);
+    expect((await kv("delete", "SESSIONS", "a", "--remote")).status).toBe(EXIT.unknownOutcome);
   });
 
   test.each([

@@ -411,4 +411,6 @@ test("the commands in a status act on the same deployment as the status", () => 
   expect(reportOf("A", "markers-left", selection).back).toMatch(/kv finish A --env staging --local`; then bind/);
   expect(reportOf("A", "markers-left", selection).forwards).toContain("kv finish A --env staging --local`");
   expect(reportOf("A", "kv-only", selection).forwards).toContain("init --replace-kv A --env staging`");
+  expect(reportOf("A", "markers-left", { env: "", remote: true }).forwards).toContain('finish A --env "" --remote`');
+  expect(reportOf("A", "kv-only", { remote: true }).forwards).toContain("init --replace-kv A`");
 });
