@@ -9,10 +9,12 @@ import { kvNamespaceOf } from "../../common/keys/kv-namespace.ts";
 import type { KVReplacement } from "../../settings/kv-replacements.ts";
 import { readSetting, type Settings } from "../../settings/read.ts";
 import { usageError } from "../exit.ts";
-import { type Change, type Config, fieldAt, isObject, type Json } from "../project/change.ts";
+import { type Change, type Config, changed, fieldAt, isObject, type Json } from "../project/change.ts";
 import type { Configuration } from "../project/configuration.ts";
 import { ownPlaceOf, workerNameOf } from "../project/environments.ts";
 import { type Edit, named } from "../project/files.ts";
+import type { InitOptions } from "./answers.ts";
+import type { Choices } from "./project-choices.ts";
 import { ENTRYPOINT, listAt, variablesOf } from "./requirements.ts";
 import { assertRpc } from "./rpc.ts";
 import { vitestOverrides } from "./vitest-overrides.ts";
@@ -22,13 +24,13 @@ export const KV_ENTRYPOINT = "HaloKV";
 export interface Replacement {
   /** The changes of the application's configuration. */
   readonly changes: readonly Change[];
-  /** The renamed KV binding, which the Worker with HaloKV needs. It is absent if no binding is renamed. */
-  readonly source?: Json;
+  /** The renamed KV bindings, which the Worker with HaloKV needs. */
+  readonly sources: readonly Json[];
   readonly edits: readonly Edit[];
   readonly notes: readonly string[];
 }
 
-const NOTHING: Replacement = { changes: [], edits: [], notes: [] };
+const NOTHING: Replacement = { changes: [], sources: [], edits: [], notes: [] };
 
 /**
  * Returns a service binding to HaloKV for each replaced KV binding. For an entry of HALO_KV, it builds a binding that
@@ -80,17 +82,50 @@ export function boundWorkers(config: Config, environment: string | undefined): r
 }
 
 /**
- * Plans the replacement of the KV binding `name`. Plans nothing if `name` is undefined or already replaced. `beside`
- * names the separate Worker that exports HaloKV, and is undefined if the application exports it. Throws a usage error
- * if the binding cannot be replaced safely.
+ * Returns the KV binding in --replace-kv. Without that option, it returns the environment's KV bindings that the source
+ * of the choices has replaced.
  */
-export function planReplacement(
+export function bindingsToReplace(
+  app: Configuration | undefined,
+  { env, replaceKv }: InitOptions,
+  choices: Choices | undefined,
+): readonly string[] {
+  if (replaceKv !== undefined) return [replaceKv];
+  if (choices === undefined || app?.config === undefined) return [];
+  const { config } = app;
+  const own = bindingsIn(config, env, "kv_namespaces").map(({ binding }) => String(binding));
+  return own.filter((name) => kvServiceIn(config, choices.source, name) !== undefined);
+}
+
+/**
+ * Plans the replacement of those KV bindings in `names` that are not yet replaced. `beside` names the separate Worker
+ * that exports HaloKV, and is undefined if the application exports it. Throws a usage error if a binding cannot be
+ * replaced safely.
+ */
+export function planReplacements(
   app: Configuration | undefined,
   environment: string | undefined,
-  name: string | undefined,
+  names: readonly string[],
   beside?: string,
 ): Replacement {
-  if (name === undefined) return NOTHING;
+  return names.reduce((earlier, name) => {
+    const current = app?.config && { ...app, config: changed(app.config, earlier.changes) };
+    const next = planReplacement(current, environment, name, beside);
+    return {
+      changes: [...earlier.changes, ...next.changes],
+      sources: [...earlier.sources, ...next.sources],
+      edits: [...earlier.edits, ...next.edits],
+      notes: [...earlier.notes, ...next.notes],
+    };
+  }, NOTHING);
+}
+
+function planReplacement(
+  app: Configuration | undefined,
+  environment: string | undefined,
+  name: string,
+  beside: string | undefined,
+): Replacement {
   if (app?.config === undefined)
     throw usageError("--replace-kv needs a valid Wrangler configuration with that binding");
   const { config } = app;
@@ -128,7 +163,7 @@ function planSetting(
         "unless it also passes your Wrangler configuration as wrangler.configPath.",
     ),
   ];
-  return { changes: [change], edits: [], notes };
+  return { changes: [change], sources: [], edits: [], notes };
 }
 
 function planService(
@@ -149,7 +184,7 @@ function planService(
       { path: [...ownPlaceOf(environment, "kv_namespaces"), at, "binding"], value: renamed },
       { path: ownPlaceOf(environment, "services"), item: { binding: name, service, entrypoint: KV_ENTRYPOINT, props } },
     ],
-    source: { ...(bindings[at] as Record<string, Json>), binding: renamed },
+    sources: [{ ...(bindings[at] as Record<string, Json>), binding: renamed }],
     edits: declaration(app, name),
     notes: notesOn(app, environment, name, service),
   };
