@@ -6,7 +6,7 @@ import * as z from "zod/mini";
 import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../common/keys/keyspace.ts";
 import { LARGE_VALUE_BYTES_MAX, TTL_MS_MAX } from "../common/keys/limits.ts";
 import { BALANCE_POLICIES, EXPECTED_BALANCE_POLICY } from "../routing/balancing/balance-policy.ts";
-import { json, type Kind } from "./kinds.ts";
+import { json, type Kind, quoted } from "./kinds.ts";
 import type { Namespaces } from "./namespace-settings.ts";
 
 /** The most namespaces in the variable, which the platform limits to 5 kB. */
@@ -26,13 +26,16 @@ const namespaceSchema = z.lazy(() =>
 );
 
 const isNamespace = (name: string) => name === DEFAULT_NAMESPACE || NAMESPACE_PATTERN.test(name);
+const invalidName = (document: object) => Object.keys(document).find((name) => !isNamespace(name));
 const EXPECTED_NAMES = 'expected names of 1 to 64 of a-z, 0-9, ".", "_", "-", or "" for the default namespace';
 
 export const namespaceSettings: Kind<Namespaces> = json(
   () =>
     z.pipe(
       z.record(z.string(), namespaceSchema).check(
-        z.refine((document) => Object.keys(document).every(isNamespace), EXPECTED_NAMES),
+        z.refine((document) => invalidName(document) === undefined, {
+          error: ({ input }) => `${quoted(invalidName(Object(input)) ?? "")} is not a valid name: ${EXPECTED_NAMES}`,
+        }),
         z.refine(
           (document) => Object.keys(document).length <= NAMED_NAMESPACES_MAX,
           `expected at most ${NAMED_NAMESPACES_MAX} namespaces`,

@@ -8,6 +8,7 @@ import {
   type ParseError,
   parseTree,
   printParseErrorCode,
+  visit,
 } from "jsonc-parser";
 import type { Change, Config, Json } from "./change.ts";
 import { endOfLine, indentAt, indentUnit, withItem } from "./list-text.ts";
@@ -26,9 +27,30 @@ function treeOf(text: string): Node {
   const root = parseTree(text, errors, { allowTrailingComma: true });
   const [first] = errors;
   if (first === undefined && root !== undefined) return root;
-  // The parser's names are like `CommaExpected`.
-  const name = first === undefined ? "ValueExpected" : printParseErrorCode(first.error);
-  throw syntaxError(text, first?.offset ?? 0, name.replaceAll(/\B(?=[A-Z])/g, " ").toLowerCase());
+  throw syntaxError(text, first?.offset ?? 0, first === undefined ? "value expected" : reasonOf(first));
+}
+
+/** Returns the first mistake in a text that must be plain JSON, or undefined if it has none. The reason quotes nothing. */
+export function firstJsonError(text: string): { readonly offset: number; readonly reason: string } | undefined {
+  let first: ParseError | undefined;
+  const onError = (error: ParseError["error"], offset: number, length: number) => {
+    first = { error, offset, length };
+    // Stops the parser, which would read the rest of a long text.
+    throw new SyntaxError();
+  };
+  try {
+    visit(text, { onError }, { disallowComments: true });
+  } catch (error) {
+    if (first === undefined) throw error;
+  }
+  return first && { offset: first.offset, reason: reasonOf(first) };
+}
+
+/** Turns the parser's name of an error, such as `CommaExpected`, into words. */
+function reasonOf({ error }: ParseError): string {
+  return printParseErrorCode(error)
+    .replaceAll(/\B(?=[A-Z])/g, " ")
+    .toLowerCase();
 }
 
 /** Makes the change in the text. Returns the text unchanged if the change is impossible. */

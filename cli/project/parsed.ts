@@ -27,8 +27,20 @@ function isDeeperThan(value: unknown, levels: number): boolean {
   return levels === 0 || Object.values(value).some((each) => isDeeperThan(each, levels - 1));
 }
 
-/** Returns the error of a parser that has stopped at `offset`. */
-export function syntaxError(text: string, offset: number, reason: string): SyntaxError {
+/** A place in a file. Both numbers begin at 1. */
+export interface Place {
+  readonly line: number;
+  readonly column: number;
+}
+
+/** Returns the error of a parser that has stopped at `offset`. `start` is the place of the text in its file. */
+export function syntaxError(
+  text: string,
+  offset: number,
+  reason: string,
+  start: Place = { line: 1, column: 1 },
+): SyntaxError {
   const lines = text.slice(0, offset).split("\n");
-  return new SyntaxError(`line ${lines.length}, column ${(lines.at(-1) ?? "").length + 1}: ${reason}`);
+  const column = (lines.length === 1 ? start.column : 1) + (lines.at(-1) ?? "").length;
+  return new SyntaxError(`line ${start.line + lines.length - 1}, column ${column}: ${reason}`);
 }

@@ -30,6 +30,20 @@ test.each(["", "[", "[1,", "[1,]", "[,1]", "[1}", "[{]}", "[1 2]", '["]', "[][]"
   (text) => expect(itemsOf(text)).rejects.toThrow(SyntaxError),
 );
 
+test.each([
+  ['[\n  {"a": 1},\n]', "line 3, column 1: value expected"],
+  ['[\r\n  {"a": 1}\r\n  {"b": 2}\r\n]', "line 3, column 3: comma expected"],
+  ['[1, {"a" 1}]', "line 1, column 10: colon expected"],
+  ['[\n  {"a": "secret},\n  {"b": "c"}\n]', "line 2, column 9: unexpected end of string"],
+  ['[\n  {"a": 1,\n  {"b": 2}\n]', "line 3, column 3: property name expected"],
+  ["[\n  // secret\n  1\n]", "line 2, column 3: invalid comment token"],
+  ["[1, secret]", "line 1, column 5: invalid symbol"],
+  ["[1,\n2", "line 2, column 2: close bracket expected"],
+  ["[1]\n [2]", "line 2, column 2: there is text outside the array"],
+])("the error of %j has its place, wherever the chunks end", async (text, message) => {
+  for (const chunkBytes of [1, 5, 100]) await expect(itemsOf(text, chunkBytes)).rejects.toThrow(new SyntaxError(message));
+});
+
 test("nesting is limited, above the deepest metadata that KV accepts", async () => {
   const nested = (levels: number) => `${"[".repeat(levels)}${"]".repeat(levels)}`;
   expect(await itemsOf(nested(1_000), 64)).toHaveLength(1);

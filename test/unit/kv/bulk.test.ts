@@ -167,7 +167,7 @@ test.each([
   [[{ key: "b", value: "?", base64: true }], "item 1: expected a value in base64"],
   [[{ key: "", value: "" }], "item 1: Key name cannot be empty"],
   [[{ key: "b", value: "", metadata: "m".repeat(1_024) }], "item 1: KV PUT failed: 413"],
-  ['[{"key": "a", "value": "secret"}, secret', "expected a JSON array"],
+  ['[{"key": "a", "value": "secret"}, secret', "sessions.json, line 1, column 35: invalid symbol"],
 ])("an invalid file changes nothing: %#", async (rest, message) => {
   const { kv, load } = await setUp();
   const { status, stderr } = await load(typeof rest === "string" ? rest : [{ key: "a", value: "" }, ...rest]);

@@ -259,7 +259,7 @@ describe("HALO_NAMESPACES", () => {
   test.each([
     ["{", "not JSON"],
     ["[]", "expected record"],
-    ['{"Sessions": {}}', "expected names of 1 to 64"],
+    ['{"a": {}, "Sessions": {}}', '"Sessions" is not a valid name: expected names of 1 to 64'],
     ['{"a": {"ttl": 5}}', "Unrecognized key"],
     ['{"a": {"ttlMs": 0}}', "a.ttlMs"],
     ['{"a": {"ttlMs": 1.5}}', "a.ttlMs"],
