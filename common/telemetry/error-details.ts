@@ -36,11 +36,15 @@ export function referencedErrorId(error: unknown): string | undefined {
   return error instanceof Error ? /halo: unexpected \w+ \(error id (\w{8})\)$/.exec(error.message)?.[1] : undefined;
 }
 
+/** The error of an object whose storage the platform has taken away. The next call reaches the object at its new place. */
+export const OBJECT_MOVED: RegExp = /^cannot access storage because object has moved to a different machine\.?$/i;
+
 /** Matches the platform's errors that have no flag such as `retryable`. Callers recognize them by their messages. */
 const PLATFORM_MESSAGES = [
   /^(Network connection lost|Durable Object |Your account is generating too much load|Worker ".*" not found)/,
   /connection (refused|reset)|ECONNREFUSED|disconnected/i,
   /^Subrequest depth limit exceeded/,
+  OBJECT_MOVED,
   /SQLITE_FULL|database or disk is full|Exceeded allowed /,
 ];
 

@@ -148,6 +148,7 @@ test.each([
   "Durable Object storage operation exceeded timeout which caused object to be reset.",
   "Durable Object's isolate exceeded its memory limit and was reset.",
   "Durable Object exceeded its CPU time limit and was reset.",
+  "cannot access storage because object has moved to a different machine",
 ])("a reset by the platform is quoted: %s", (message) =>
   withCluster(THREE, async (cluster) => {
     await cluster.halo.set("key", 1);

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { isExpected } from "../../../../common/telemetry/error-details.ts";
 import { PLATFORM_ERRORS } from "../../../../tools/platform/profiles.ts";
 import { classifyTransportError, platformMessageOf } from "../../../../worker/shards/transport-errors.ts";
 
@@ -54,6 +55,13 @@ describe.each(COMBINATIONS)("with the flags %o", (flags) => {
     const resets = causes.map((cause) => `Internal error ${cause} caused object to be reset; reference = k3v9q2`);
     for (const message of [storageReset, ...resets, "internal error; reference = k3v9q2"])
       expect(platformMessageOf(withFlags(message, flags))).toBe(message);
+  });
+
+  it("the error of an object that has moved is quoted, and is no fault of its code", () => {
+    const message = "cannot access storage because object has moved to a different machine";
+    const error = withFlags(message, flags);
+    expect([platformMessageOf(error), isExpected(error)]).toEqual([message, true]);
+    expect(classify(message)).toEqual(classify("Network connection lost."));
   });
 
   it("an object's error that only resembles one is not quoted", () => {
