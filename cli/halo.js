@@ -7,11 +7,18 @@ import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
-const isClone = existsSync(new URL("./main.ts", import.meta.url));
+// Bun installs a git dependency with its sources, but Node runs no TypeScript below node_modules.
+const isClone = existsSync(new URL("./main.ts", import.meta.url)) && !import.meta.url.includes("/node_modules/");
 const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
 const runsTypeScript = major > 23 || (major === 22 && minor >= 18);
 
-if (!isClone || runsTypeScript) {
+if (!isClone && !existsSync(new URL("../dist/cli.js", import.meta.url))) {
+  console.error(
+    "halo-cache: this package has no dist/, because it was installed from git without its build, as by Bun or with " +
+      "--ignore-scripts: run `npm ci && npm pack` in a clone of Halo, and install the .tgz file that this writes",
+  );
+  process.exitCode = 1;
+} else if (!isClone || runsTypeScript) {
   // The compile cache makes commands start faster. The import is dynamic, because Node 20 lacks this function and would
   // fail at a static one.
   const { enableCompileCache } = await import("node:module");
