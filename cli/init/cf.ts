@@ -6,7 +6,7 @@ import { type CliError, EXIT, usageError } from "../exit.ts";
 import { evaluated } from "../project/cf.ts";
 import { CF_NAME, cfLines } from "../project/cf-lines.ts";
 import { BESIDE_CONFIGURATION, type Configuration, lineFor } from "../project/configuration.ts";
-import { installWrangler, manifestOf } from "../project/wrangler.ts";
+import { immediateArguments, installWrangler, manifestOf } from "../project/wrangler.ts";
 import type { InitOptions } from "./answers.ts";
 import type { Plan } from "./plan.ts";
 import { CLASSES, TOKEN_VARIABLE } from "./requirements.ts";
@@ -49,6 +49,11 @@ export async function planForCf(found: Configuration, options: InitOptions, plan
 /** Returns a command of `cf` for the selected mode. */
 export function cfCommand(name: string, mode: string | undefined): string {
   return `npx cf ${name}${mode === undefined ? "" : ` --mode ${mode}`}`;
+}
+
+/** Returns the command that deploys the mode. It restarts the objects at once, if the project's `cf` can do that. */
+export function cfRestartCommand(file: string, mode: string | undefined): string {
+  return [cfCommand("deploy", mode), ...immediateArguments(file)].join(" ");
 }
 
 /**

@@ -6,7 +6,7 @@
 import { CF_NAME, isCf } from "../project/cf-lines.ts";
 import { type Config, fieldAt } from "../project/change.ts";
 import { isToml, lineFor } from "../project/configuration.ts";
-import { afterNodeUpdate, WRANGLER_IMMEDIATE_MIN } from "../project/wrangler.ts";
+import { afterNodeUpdate, immediateArguments, WRANGLER_IMMEDIATE_MIN } from "../project/wrangler.ts";
 import { toolWithoutStrategy } from "./old-tools.ts";
 import { hasOwnObjects, immediateStrategy, strategyOf } from "./requirements.ts";
 
@@ -27,7 +27,11 @@ export function canSetStrategy(file: string): boolean {
  * no other objects.
  */
 export function codeUpdates(file: string, config: Config, environment: string | undefined): Consequence | undefined {
-  if (isCf(file)) return { text: deferred(`${CF_NAME} has no field for immediate updates`) };
+  if (isCf(file)) {
+    const flag = immediateArguments(file).join(" ");
+    const remedy = flag === "" ? "" : `. \`cf deploy ${flag}\` restarts all objects of the Worker at once`;
+    return { text: `${deferred(`${CF_NAME} has no field for immediate updates`)}${remedy}` };
+  }
   const strategy = strategyOf(config, environment);
   const tool = toolWithoutStrategy(file);
   // An old plugin matters only if the field is missing. A field that is already set takes effect, because Wrangler

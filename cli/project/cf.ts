@@ -55,7 +55,8 @@ export async function readEnvironment(file: string, { env, local }: Selection): 
 
 /**
  * Evaluates cloudflare.config.ts, and returns it in the form of a Wrangler configuration whose only environment is the
- * mode `env`. Returns other files unchanged. Throws if the evaluation fails.
+ * mode `env`. Its top level has only the name and the variables of the default mode.
+ * Returns other files unchanged. Throws if the evaluation fails.
  */
 export async function evaluated(found: Configuration, env: string | undefined): Promise<Configuration> {
   if (!isCf(found.file)) return found;
@@ -65,7 +66,7 @@ export async function evaluated(found: Configuration, env: string | undefined): 
   const config = await readEnvironment(found.file, { env });
   if (env === undefined) return { ...found, config };
   const usual = await readEnvironment(found.file, { env: "" }).catch(() => config);
-  return { ...found, config: { name: usual.name, env: { [env]: config } } };
+  return { ...found, config: { name: usual.name, vars: usual.vars, env: { [env]: config } } };
 }
 
 /** Whether `cf` builds the project with Vite. `cf migrate` writes wrangler.config.ts if it chooses Wrangler. */

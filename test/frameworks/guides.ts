@@ -219,10 +219,7 @@ async function bindToLocalCluster(reader: Reader): Promise<void> {
 
 /** The project is like that of `cf init`: it has version 2 of the Vite plugin, and no Wrangler. */
 async function followCf(reader: Reader): Promise<void> {
-  // The ranges admit prereleases, which the tag `latest` may not name.
-  await reader.run(
-    `${NEW_PACKAGE} && npm install --save-dev "cf@>=1.0.0-beta.28" vite "@cloudflare/vite-plugin@>=2.0.0-beta"`,
-  );
+  await reader.run(`${NEW_PACKAGE} && npm install --save-dev cf vite @cloudflare/vite-plugin@2`);
   reader.save(blockWith("install", "// vite.config.ts"));
   const worker = { name: "my-worker", compatibilityDate: WORKER.compatibility_date, entrypoint: WORKER.main };
   reader.write("cloudflare.config.ts", `export default ${JSON.stringify({ worker })};`);

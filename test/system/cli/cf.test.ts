@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { PassThrough } from "node:stream";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { unstable_readConfig } from "wrangler";
+import { cfRestartCommand } from "../../../cli/init/cf.ts";
 import { EXPORT_LINE } from "../../../cli/init/entry-lines.ts";
 import { recover } from "../../../cli/recover.ts";
 import { Output } from "../../../cli/terminal/output.ts";
@@ -71,6 +72,23 @@ test("cf has no field for immediate updates, so only a Worker beside it gets one
     expect((await halo(args)).stdout).toContain("old settings for up to five minutes");
   await halo(["init", "--beside"]);
   expect(await project.read("halo/wrangler.jsonc")).toContain('"code_update_strategy": { "mode": "immediate" }');
+});
+
+test.each([
+  ["1.1.0", false],
+  ["1.2.0", true],
+  ["1.10.0", true],
+])("the advice for cf %s has the flag that restarts the objects: %s", async (version, hasFlag) => {
+  const project = await migrated(() => ({}), { "node_modules/cf/package.json": JSON.stringify({ version }) });
+  const flag = " --durable-objects-code-update-mode immediate";
+  expect((await halo(["init"])).stdout.includes(`cf deploy${flag}`)).toBe(hasFlag);
+  expect(cfRestartCommand(project.at(CF), "live")).toBe(`npx cf deploy --mode live${hasFlag ? flag : ""}`);
+});
+
+test("a mode without Halo gets the choices of the default mode", async () => {
+  const vars = { HALO_REPLICAS: "3", HALO_JURISDICTION: "eu" };
+  await migrated((mode) => (mode === "staging" ? { name: "shop-staging" } : { ...INSIDE, vars }));
+  expect(await declaration("--env", "staging")).toContain('  HALO_JURISDICTION: bindings.text("eu"),');
 });
 
 test.each([

@@ -163,7 +163,7 @@ test.each([
 
 test.each([
   [[{ key: "b" }], "item 1: expected { key, value"],
-  [[{ key: "b", value: "", expiration: Date.now() }], "positive times in seconds"],
+  [[{ key: "b", value: "", expiration: Date.now() }], "positive times in seconds: correct its expiration"],
   [[{ key: "b", value: "?", base64: true }], "item 1: expected a value in base64"],
   [[{ key: "", value: "" }], "item 1: Key name cannot be empty"],
   [[{ key: "b", value: "", metadata: "m".repeat(1_024) }], "item 1: KV PUT failed: 413"],
