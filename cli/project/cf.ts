@@ -55,8 +55,8 @@ export async function readEnvironment(file: string, { env, local }: Selection): 
 
 /**
  * Evaluates cloudflare.config.ts, and returns it in the form of a Wrangler configuration whose only environment is the
- * mode `env`. Its top level has only the name and the variables of the default mode.
- * Returns other files unchanged. Throws if the evaluation fails.
+ * mode `env`. Its top level has only the name and the variables of the default mode. Returns other files unchanged.
+ * Throws if the evaluation fails.
  */
 export async function evaluated(found: Configuration, env: string | undefined): Promise<Configuration> {
   if (!isCf(found.file)) return found;

@@ -161,7 +161,7 @@ describe("Halo inside the Worker", () => {
 
   test("doctor warns if an environment inherits the settings of the top level's Previews", async () => {
     const project = await createProject({ previews: {}, env: { live: { vars: PAID } } });
-    await init(project);
+    await init(project, "--plan", "free");
     expect(await warnings(project, "--env", "live")).toEqual([expect.stringMatching(/HALO_PLAN: .* --env live`/)]);
   });
 });
