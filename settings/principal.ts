@@ -27,12 +27,14 @@ export interface Principal {
   readonly homes?: readonly string[] | undefined;
   /** Whether the sender is a user of the application, who may fill only END_USER_SHARE of each limit with kept data. */
   readonly isEndUser: boolean;
+  /** Whether the principal may use any key of the namespace. */
+  allowsNamespace(namespace: string): boolean;
   /** Whether the key, lock or limit is within the allowed namespaces and prefixes. */
   allows(namespace: string, key: string): boolean;
   /** Whether every key that starts with `prefix` is allowed. An empty prefix stands for the whole namespace. */
   allowsPrefix(namespace: string, prefix: string): boolean;
-  /** Whether the locks and rate limits that `allows` covers may be used in this namespace. */
-  allowsLocks(namespace: string): boolean;
+  /** Whether the locks and rate limits that `allows` covers may be used. */
+  readonly allowsLocks: boolean;
 }
 
 export interface Permissions {
@@ -51,23 +53,28 @@ export interface Permissions {
  * Builds the principal for a token's permissions. `settings` is HALO_NAMESPACES.
  *
  * A token that names neither namespaces nor prefixes reaches all keys. A token that names only prefixes typically
- * belongs to an end user, and has two restrictions:
- *
- * - It does not reach the namespaces that never evict. They hold the application's own data, such as sessions.
- * - It may use locks and rate limits only in the default namespace, because they are never evicted, and each namespace
- *   has its own share for them.
+ * belongs to an end user. It reaches only the default namespace, because the application may keep its own data about
+ * that user under the same prefix in another. `"evict": false` on the default namespace closes that one too.
  */
 export function principalWith(permissions: Permissions, settings: Namespaces): Principal {
   const { id, kind, scopes, homes, namespaces, prefixes } = permissions;
-  const isInNamespaces = (namespace: string) =>
-    namespaces?.includes(namespace) ?? (prefixes === undefined || isEvictableNamespace(settings, namespace));
+  const allowsNamespace = (namespace: string) =>
+    namespaces?.includes(namespace) ??
+    (prefixes === undefined || (namespace === DEFAULT_NAMESPACE && isEvictableNamespace(settings, namespace)));
   const isWithin = (namespace: string, text: string) =>
-    isInNamespaces(namespace) && (prefixes === undefined || prefixes.some((prefix) => text.startsWith(prefix)));
-  const allowsLocks = (namespace: string) =>
-    namespaces !== undefined || prefixes === undefined || namespace === DEFAULT_NAMESPACE;
-  const isEndUser = kind === "signed_token" || prefixes !== undefined;
-  // The same check serves for keys and for prefixes: if a prefix is allowed, so is every key that starts with it.
-  return { id, kind, scopes: new Set(scopes), homes, isEndUser, allows: isWithin, allowsPrefix: isWithin, allowsLocks };
+    allowsNamespace(namespace) && (prefixes === undefined || prefixes.some((prefix) => text.startsWith(prefix)));
+  return {
+    id,
+    kind,
+    scopes: new Set(scopes),
+    homes,
+    isEndUser: kind === "signed_token" || prefixes !== undefined,
+    allowsNamespace,
+    // The same check serves for keys and for prefixes: if a prefix is allowed, so is every key that starts with it.
+    allows: isWithin,
+    allowsPrefix: isWithin,
+    allowsLocks: true,
+  };
 }
 
 /** A principal with access to exactly one key. */
@@ -78,9 +85,10 @@ export function principalOfKey(id: string, scope: Scope, namespace: string, key:
     kind: "signed_url",
     isEndUser: true,
     scopes: new Set([scope]),
+    allowsNamespace: (other) => other === namespace,
     allows,
     allowsPrefix: () => false,
-    allowsLocks: () => false,
+    allowsLocks: false,
   };
 }
 
@@ -89,9 +97,10 @@ export const ROOT: Principal = {
   kind: "root",
   isEndUser: false,
   scopes: new Set(SCOPES),
+  allowsNamespace: () => true,
   allows: () => true,
   allowsPrefix: () => true,
-  allowsLocks: () => true,
+  allowsLocks: true,
 };
 
 /**

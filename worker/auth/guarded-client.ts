@@ -20,14 +20,18 @@ const OUTSIDE_PREFIX: Forbidden = {
 };
 const UNNAMED_NAMESPACE: Forbidden = {
   status: "forbidden",
-  reason: "the token must name this namespace to use its locks and rate limits",
+  reason:
+    'the token does not reach this namespace: name it with --for-namespace, or in the claim ns of a signed token ("" is the default namespace)',
 };
 
 function lacks(scope: Scope): Forbidden {
   return { status: "forbidden", reason: `the token lacks the scope ${scope}` };
 }
 
-type Permissions = Pick<Principal, "id" | "scopes" | "isEndUser" | "allows" | "allowsPrefix" | "allowsLocks">;
+type Permissions = Pick<
+  Principal,
+  "id" | "scopes" | "isEndUser" | "allowsNamespace" | "allows" | "allowsPrefix" | "allowsLocks"
+>;
 
 /**
  * Returns a client that checks each request. `changing`: the scope that is needed to change a key. It is `purge` for
@@ -40,7 +44,7 @@ export function guardedClient(
 ): ShardClient {
   const onKey = (scope: Scope, stored: string) => keyRefusal(principal, scope, stored);
   const onPrefix = (namespace: string, prefix: string) =>
-    scopeRefusal(principal, "read") ?? (principal.allowsPrefix(namespace, prefix) ? undefined : OUTSIDE_PREFIX);
+    scopeRefusal(principal, "read") ?? prefixRefusal(principal, namespace, prefix);
   // The owner names the token whose share of the shards' tables the request uses. Administrators send no owner, because
   // they have a reserved share.
   const owner = principal.scopes.has("admin") ? undefined : principal.id;
@@ -86,21 +90,27 @@ function mayAddBytes(mutation: KeyMutation): boolean {
  * whole namespace.
  */
 export function purgeRefusal(principal: Permissions, scopes: readonly PurgeScope[]): Forbidden | undefined {
-  const isAllowed = scopes.every((scope) =>
-    principal.allowsPrefix(scope.namespace, scope.kind === "prefix" ? scope.prefix : ""),
-  );
+  const outside = scopes
+    .map((scope) => prefixRefusal(principal, scope.namespace, scope.kind === "prefix" ? scope.prefix : ""))
+    .find((refusal) => refusal !== undefined);
   // Purging locks and rate limits needs the admin scope. A purged lock may have two holders for a while, and a purged
   // limit grants its whole budget again.
   const notAdmin = scopes.some(({ kind }) => kind === "locks") ? scopeRefusal(principal, "admin") : undefined;
-  return scopeRefusal(principal, "purge") ?? notAdmin ?? (isAllowed ? undefined : OUTSIDE_PREFIX);
+  return scopeRefusal(principal, "purge") ?? notAdmin ?? outside;
+}
+
+function prefixRefusal(principal: Permissions, namespace: string, prefix: string): Forbidden | undefined {
+  if (principal.allowsPrefix(namespace, prefix)) return undefined;
+  return principal.allowsNamespace(namespace) ? OUTSIDE_PREFIX : UNNAMED_NAMESPACE;
 }
 
 export function keyRefusal(principal: Permissions, scope: Scope, stored: string): Forbidden | undefined {
   const name = parseKey(stored);
-  const isAllowed = name !== undefined && principal.allows(name.namespace, name.key);
-  const refusal = scopeRefusal(principal, scope) ?? (isAllowed ? undefined : OUTSIDE);
-  if (refusal !== undefined || name === undefined) return refusal;
-  if (name.kind !== "value" && !principal.allowsLocks(name.namespace)) return UNNAMED_NAMESPACE;
+  const lacking = scopeRefusal(principal, scope);
+  if (lacking !== undefined || name === undefined) return lacking ?? OUTSIDE;
+  if (!principal.allows(name.namespace, name.key))
+    return principal.allowsNamespace(name.namespace) ? OUTSIDE : UNNAMED_NAMESPACE;
+  if (name.kind !== "value" && !principal.allowsLocks) return OUTSIDE;
   return scope === "write" && name.key.startsWith(RESPONSE_PREFIX) ? scopeRefusal(principal, "responses") : undefined;
 }
 

@@ -13,7 +13,6 @@ const UNLIMITED = scoped("unlimited", { scopes: ["write"] });
 const VARIABLES = {
   HALO_SHARDS: "1",
   HALO_REPLICAS: "1",
-  HALO_NAMESPACES: '{"next-tags": {"evict": false}}',
   HALO_SIGNING_KEY: SIGNING_KEY,
   ...tokensVariable(SHOP, NEXT, UNLIMITED),
 };
@@ -45,7 +44,10 @@ test("a token with write replaces a page and undoes a revalidation, unless it is
     for (const token of [NEXT.token, UNLIMITED.token, await signed({ scope: "write" }, expiresSeconds)]) {
       expect(await attackWith(token)).toEqual({ refusals: [], page: "planted", isRevalidated: false });
     }
-    for (const token of [SHOP.token, await signed({ scope: "write", ns: ["shop"] }, expiresSeconds)]) {
+    const limited = [{ ns: ["shop"] }, { prefix: ["next"] }].map((limit) =>
+      signed({ scope: "write", ...limit }, expiresSeconds),
+    );
+    for (const token of [SHOP.token, ...(await Promise.all(limited))]) {
       const refusals = ["forbidden", "forbidden"];
       expect(await attackWith(token)).toEqual({ refusals, page: "rendered", isRevalidated: true });
     }

@@ -12,7 +12,6 @@ export interface AccessRequest {
   readonly scopes: readonly (Scope | readonly Scope[])[];
   /** The keys, prefixes or names that the token must cover. An empty one stands for the whole namespace. */
   readonly covers?: readonly string[];
-  readonly isLockOrLimit?: boolean;
 }
 
 const OBSERVE = ["observe", "admin"] as const;
@@ -116,7 +115,7 @@ function lockRequests(name: string): AccessRequest[] {
     { line: `DELETE /v1/locks/${path}`, headers: { "Halo-Lock-Token": "1" }, scopes: ["write"] },
     { line: `POST /v1/limits/${path}`, body: { limit: 1, windowMs: 60_000 }, scopes: ["write"] },
   ];
-  return requests.map((request) => ({ ...request, covers: [name], isLockOrLimit: true }));
+  return requests.map((request) => ({ ...request, covers: [name] }));
 }
 
 function rangeRequests(random: SeededRandom, key: string, other: string): AccessRequest[] {

@@ -3,6 +3,7 @@
 
 import { createHash } from "node:crypto";
 import { RESPONSE_PREFIX } from "../../../../common/http/response-keys.ts";
+import { DEFAULT_NAMESPACE } from "../../../../common/keys/keyspace.ts";
 import type { TokenEntry } from "../../../../settings/access.ts";
 import { SCOPES, type Scope } from "../../../../settings/principal.ts";
 import type { Variables } from "../../../support/platform/deployment.ts";
@@ -17,8 +18,8 @@ import { type HttpCall, httpCall } from "./http-call.ts";
 import type { Workload } from "./workload.ts";
 
 const KEYS = ["a/1", "a/2", "a/b/3", "b/a/1", `${RESPONSE_PREFIX}1`];
-/** A token with prefixes that names no namespace reaches only the first. */
-const NAMESPACES = ["access", "access.kept", "kv.access", "anon.access"];
+/** A token with prefixes that names no namespace reaches only the first, unless that has `"evict": false`. */
+const NAMESPACES = [DEFAULT_NAMESPACE, "access", "access.kept", "kv.access", "anon.access"];
 const SCOPED = Array.from({ length: 10 }, (_, at) => `halo_t${at >> 1}_${`${at}`.repeat(32)}`);
 const PREVIOUS_ROOTS = ["previous-root-token-0", "previous-root-token-1"];
 
@@ -46,6 +47,7 @@ class Access implements Workload {
   /** The values of the refused requests, and the replies that may show them. */
   readonly #refused: string[] = [];
   readonly #replies: HttpCall[] = [];
+  readonly #isDefaultClosed: boolean;
   #tokens: Tokens;
   #rotationsLeft: number;
   #serial = 0;
@@ -55,6 +57,8 @@ class Access implements Workload {
     this.#rotationsLeft = random.below(3);
     this.#tokens = drawTokens(world, random);
     world.addSpace("access.kept", { evict: false });
+    this.#isDefaultClosed = random.chance(0.25);
+    if (this.#isDefaultClosed) world.addSpace(DEFAULT_NAMESPACE, { evict: false });
     world.deployment.setVariables(variablesOf(this.#tokens));
   }
 
@@ -65,7 +69,10 @@ class Access implements Workload {
     const value = `<${this.#serial++}>`;
     const [key, other] = random.shuffled(KEYS) as [string, string];
     const request = drawAccessRequest(random, key, other, value);
-    const namespace = random.pick(random.chance(0.6) ? (tokens.get(token)?.namespaces ?? ["access"]) : NAMESPACES);
+    const namespace = random.pick(
+      random.chance(0.6) ? (tokens.get(token)?.namespaces ?? [DEFAULT_NAMESPACE]) : NAMESPACES,
+    );
+    if (namespace === DEFAULT_NAMESPACE && mayPurgeOtherKeys(request)) return;
     const home = random.chance(0.85) ? random.pick(world.homes) : undefined;
     const space = { namespace, home: home ?? world.homes[0] };
     const sent = { ...request, space, body: JSON.stringify(request.body) };
@@ -107,7 +114,7 @@ class Access implements Workload {
     if (permissions === undefined || expiresMs < attempt.startMs - 1) return ["unauthorized"];
     const isRecent = (other: Attempt) =>
       other !== attempt && idOf(other.token) === idOf(attempt.token) && other.startMs > attempt.startMs - 3_000;
-    const verdicts: Verdict[] = [allows(permissions, attempt) ? "served" : "forbidden"];
+    const verdicts: Verdict[] = [allows(permissions, attempt, this.#isDefaultClosed) ? "served" : "forbidden"];
     if (expiresMs <= nowMs + skewMs) verdicts.push("unauthorized");
     if (permissions.ratePerSecond !== undefined && this.#attempts.some(isRecent)) verdicts.push("limited");
     return verdicts;
@@ -121,6 +128,12 @@ class Access implements Workload {
     deployEitherWay(world, variablesOf(this.#tokens), { keepsIsolates });
     world.disturb({ kind: keepsIsolates ? "kept_isolates" : "deploy", machines: "all", effect: "outage" }, 0);
   }
+}
+
+/** Whether a purge may match more than KEYS. The workload `registers` may have its values in the default namespace. */
+function mayPurgeOtherKeys({ body }: AccessRequest): boolean {
+  const { all, prefixes = [] }: { all?: true; prefixes?: string[] } = Object(body);
+  return all === true || prefixes.some((prefix) => !KEYS.includes(prefix));
 }
 
 function drawTokens({ homes, nowMs }: World, random: SeededRandom): Tokens {
@@ -161,11 +174,16 @@ function variablesOf(tokens: Tokens): Variables {
   };
 }
 
-function allows({ scopes, homes, namespaces, prefixes }: Permissions, { request, namespace, home }: Attempt): boolean {
-  const { covers = [], isLockOrLimit } = request;
+function allows(
+  { scopes, homes, namespaces, prefixes }: Permissions,
+  { request, namespace, home }: Attempt,
+  isDefaultClosed: boolean,
+): boolean {
+  const { covers = [] } = request;
   const writesResponse = request.scopes.includes("write") && covers[0]?.startsWith(RESPONSE_PREFIX);
   const hasNamespace =
-    namespaces?.includes(namespace) ?? (prefixes === undefined || (namespace === "access" && !isLockOrLimit));
+    namespaces?.includes(namespace) ??
+    (prefixes === undefined || (namespace === DEFAULT_NAMESPACE && !isDefaultClosed));
   return (
     request.scopes.every((needed) => [needed].flat().some((scope) => scopes.includes(scope))) &&
     (!writesResponse || scopes.includes("responses")) &&

@@ -27,7 +27,7 @@ export function fetchFrom({ deployment }: World, { edge }: Visit, request: HttpR
     Authorization: `Bearer ${TOKEN}`,
     "Content-Type": "application/json",
     "Halo-Home": space.home,
-    "Halo-Namespace": space.namespace,
+    "Halo-Namespace": space.namespace || undefined,
     ...request.headers,
   }).filter((header): header is [string, string] => header[1] !== undefined);
   return deployment.fetch(`${ORIGIN}${path}`, { method, headers, body }, edge.region, edge.isolate);

@@ -289,7 +289,7 @@ test.each(["lock", "limit"] as const)("a token with only a prefix has a %s in no
     keyRefusal(of(["write"], prefixes, namespaces), "write", systemKey(kind, namespace, "a/1"))?.status;
   expect(statusOf("any", ["a/"])).toBe("forbidden");
   expect([statusOf("", ["a/"]), statusOf("any", ["a/"], ["any"]), statusOf("any")]).toEqual(Array(3).fill(undefined));
-  expect(keyRefusal(of(["write"], ["a/"]), "write", targetIn("any", "a/1").key)).toBeUndefined();
+  expect(keyRefusal(of(["write"], ["a/"]), "write", targetIn("any", "a/1").key)?.status).toBe("forbidden");
 });
 
 test("a value's key never names a lock or a rate limit", () => {
@@ -307,6 +307,7 @@ test("a signed URL's principal has one key, and no prefix", () => {
   }
   expect(keyRefusal(principal, "write", targetIn("ns", "k").key)).toMatchObject({ status: "forbidden" });
   expect(principal.allowsPrefix("ns", "k")).toBe(false);
+  expect(keyRefusal(principal, "read", systemKey("lock", "ns", "k"))).toMatchObject({ status: "forbidden" });
 });
 
 test("no request for several keys reaches a key outside of the token's permissions", async () => {
@@ -332,7 +333,7 @@ test("no request for several keys reaches a key outside of the token's permissio
         STRONG,
       );
       const mayTouch = asked.filter(([ns, key]) => {
-        const hasNamespace = namespaces?.includes(ns) ?? true;
+        const hasNamespace = namespaces?.includes(ns) ?? (prefixes === undefined || ns === "");
         const hasPrefix = prefixes?.some((prefix) => key.startsWith(prefix)) ?? true;
         if (hasPrefix && !hasNamespace) cases.add("refused for its namespace");
         if (hasNamespace && prefixes !== undefined) cases.add(`${hasPrefix ? "allowed" : "refused"} for its prefix`);

@@ -28,19 +28,6 @@ describe("a scoped token", () => {
     expect((await call("GET", "/v1/kv/k", bearer(reader.entry.sha256))).status).toBe(401);
   });
 
-  test("with a prefix reaches a namespace that never evicts only by name", async () => {
-    const unnamed = scoped("unnamed", { scopes: ["read"], prefixes: ["7/"] });
-    const named = scoped("named", { scopes: ["read"], prefixes: ["7/"], namespaces: ["ledger"] });
-    const { call, port } = setUp({
-      ...tokensVariable(unnamed, named),
-      HALO_NAMESPACES: '{"ledger": {"evict": false}}',
-    });
-    port.onRead = () => readOk(from(0));
-    const statusOf = async ({ token }: typeof named) =>
-      (await call("GET", "/v1/kv/7/cart", { ...bearer(token), "Halo-Namespace": "ledger" })).status;
-    expect([await statusOf(unnamed), await statusOf(named)]).toEqual([403, 404]);
-  });
-
   test("with another secret, id or form is refused", async () => {
     const { call } = edgeWith(reader);
     for (const token of [

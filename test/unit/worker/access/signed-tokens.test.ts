@@ -41,22 +41,6 @@ describe("a signed token", () => {
     }
   });
 
-  test.each(["kv", "kv.carts", "kv-migration", "anon.visits", "ledger"])(
-    "with a prefix reaches %s, from which a full shard evicts nothing, only by name",
-    async (namespace) => {
-      const { call } = edge({ HALO_NAMESPACES: '{"ledger": {"evict": false}}' });
-      const statusOf = async (method: string, claims: object, name = namespace) => {
-        const headers = { ...bearer(await signed({ scope: "read write", ...claims }, SOON)), "Halo-Namespace": name };
-        return (await call(method, "/v1/kv/7/cart", headers, method === "PUT" ? "v" : undefined)).status;
-      };
-      const prefix = ["7/"];
-      expect([await statusOf("PUT", { prefix }), await statusOf("GET", { prefix })]).toEqual([403, 403]);
-      expect(await statusOf("GET", { prefix, ns: [namespace] })).toBe(404);
-      expect(await statusOf("GET", { prefix }, "pages")).toBe(404);
-      expect(await statusOf("GET", {})).toBe(404);
-    },
-  );
-
   test("expires at its time, even if its signature is remembered", async () => {
     const { clock, read } = edge();
     const token = await signed({ scope: "read" }, SOON);
