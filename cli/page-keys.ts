@@ -30,7 +30,8 @@ async function prefixAdvice(given: string): Promise<string[]> {
   const [key, longer] = await Promise.all([pageKeyOf(given), pageKeyOf(`${given}x`)]);
   if (key === undefined || [key, longer].some((one) => one?.startsWith(given.trimEnd()))) return [];
   // The key of a long URL ends with a digest. The prefix omits it, because it would match no other URL.
-  return [`--prefix ${quoted(key.replace(/#.*/, ""))}`];
+  // It also omits final stars, which a purge refuses.
+  return [`--prefix ${quoted(key.replace(/#.*/, "").replace(/\*+$/, ""))}`];
 }
 
 /** Returns the key of the cached page if the text is a URL, with or without the prefix of such keys. */

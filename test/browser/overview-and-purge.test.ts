@@ -224,6 +224,21 @@ test("tags are shown as they are typed, and a purge lists each tag that it remov
   expect(await left()).toEqual([false, false, false, true]);
 });
 
+test("a prefix with a final star cannot be purged, and the dialog says what to write", async () => {
+  await signIn(page, cluster.token);
+  await searchKeys(page, "page:*", "starred");
+  await page.getByRole("search").getByRole("button", { name: "Purge" }).click();
+  const dialog = page.getByRole("dialog");
+  const isDisabled = async () => {
+    await dialog.getByLabel("I understand").check();
+    return await dialog.getByRole("button", { name: "Purge" }).isDisabled();
+  };
+  await dialog.getByText('write "page:" instead').waitFor();
+  expect(await isDisabled()).toBe(true);
+  await dialog.getByRole("textbox", { name: "Prefix" }).fill("page:");
+  expect(await isDisabled()).toBe(false);
+});
+
 test("`default` names a namespace of its own, and only an empty field names the default namespace", async () => {
   const both = [clientOf(cluster), clientOf(cluster).namespace("default")];
   for (const halo of both) await halo.set("key", 1, { tags: ["t"] });

@@ -8,7 +8,7 @@ import { withCluster } from "../../support/platform/fixture.ts";
 
 const NAMESPACES = [undefined, "use", "user", "users", "user.1", "user-1"];
 /** Each is a key, and the tag of its value. */
-const NAMES = ["use", "user", "User", "users", "user:1", "user:10", "user;", "user/1", "user%", "user_", "user*"];
+const NAMES = ["use", "user", "User", "users", "user:1", "user:10", "user;", "user/1", "user%", "user_", "user*1"];
 
 describe.for([undefined, "user"])("in the namespace %s", (namespace) => {
   const halo = createTestHalo();
@@ -33,7 +33,7 @@ describe.for([undefined, "user"])("in the namespace %s", (namespace) => {
     ["a purge of a tag", (client) => client.purge({ tags: ["user:1"] }), ["user:1"]],
     ["a soft purge of a tag", (client) => client.purge({ tags: ["user:1"], soft: true }), ["user:1"]],
     ["a purge of a prefix", (client) => client.purge({ prefixes: ["user:"] }), ["user:1", "user:10"]],
-    ["a purge of wildcards", (client) => client.purge({ prefixes: ["user%", "user_", "user*"] }), NAMES.slice(-3)],
+    ["a purge of wildcards", (client) => client.purge({ prefixes: ["user%", "user_", "user*1"] }), NAMES.slice(-3)],
     ["a purge of all", (client) => client.purge({ all: true }), NAMES],
   ];
 

@@ -68,6 +68,51 @@ test.each(CASES)("the advice for $name purges all variants that $through has cac
   }),
 );
 
+test.for([
+  ["page:*", 'write "page:" instead'],
+  ["page:**", 'write "page:" instead'],
+  ["*", "purge all keys instead"],
+] as const)(
+  "the prefix %s is refused by the command, the client and the API, and nothing is purged",
+  ([prefix, cure]) =>
+    withCluster(SMALL, async (cluster) => {
+      await cluster.halo.setMany([
+        ["page:tea", 1],
+        ["other", 1],
+      ]);
+      const { status, stderr } = await runCli(cluster, [
+        "purge",
+        "--key",
+        "other",
+        "--prefix",
+        "page:t",
+        "--prefix",
+        prefix,
+      ]);
+      expect([status === 0, stderr]).toEqual([false, expect.stringContaining(cure)]);
+      await expect(cluster.halo.purge({ prefixes: [prefix], soft: true })).rejects.toMatchObject({
+        name: "HaloInvalidRequestError",
+        status: 400,
+        detail: expect.stringContaining(cure),
+      });
+      expect(await cluster.halo.getMany(["page:tea", "other"])).toEqual([1, 1]);
+    }),
+);
+
+test("a star is an ordinary character inside a prefix, and at the end of a key or a tag", () =>
+  withCluster(SMALL, async ({ halo }) => {
+    for (const key of ["accept:*/*:tea", "accept:text/html:tea", "key*", "key1"]) await halo.set(key, 1);
+    await halo.set("tagged", 1, { tags: ["tag*"] });
+    await halo.purge({ prefixes: ["accept:*/*:"], keys: ["key*"], tags: ["tag*"] });
+    expect((await halo.scanPage()).items.map(({ key }) => key)).toEqual(["accept:text/html:tea", "key1"]);
+  }));
+
+test("the advised prefix has no final star", () =>
+  withCluster(SMALL, async (cluster) => {
+    const { stderr } = await runCli(cluster, ["purge", "--prefix", `${SITE}/a*#top`]);
+    expect(stderr).toContain(`--prefix '${KEY}/a'`);
+  }));
+
 test("a value whose key is a URL is purged, and other keys get no advice", () =>
   withCluster(SMALL, async (cluster) => {
     await cluster.halo.set(SITE, 1);

@@ -111,7 +111,7 @@ test("purge.md: an old row that the loader gets after the purge is stored for it
 test("purge.md: a purge that matches nothing succeeds", async () => {
   const { halo, shop } = await shopOf("docs/use/purge.md", "getProduct");
   await shop.getProduct(7);
-  await halo.purge({ keys: ["product:8"], tags: ["none"], prefixes: ["product:*"] });
+  await halo.purge({ keys: ["product:8"], tags: ["none"], prefixes: ["prodcut:"] });
   expect(await halo.count()).toBe(1);
 });
 
