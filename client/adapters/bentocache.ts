@@ -111,7 +111,7 @@ export class HaloDriver {
 
   /**
    * Removes all keys with the driver's prefix. It needs the scope `purge`. Rejects with a `HaloError` if Halo is
-   * unavailable.
+   * unavailable, or if it would empty the default namespace because the prefix is empty.
    */
   async clear(): Promise<void> {
     await reportingFailure(this.#halo, this.#store.clear(this.#prefix));

@@ -109,12 +109,17 @@ describe("adapters/", () => {
   });
 
   test.each([
-    ["data", 1],
-    [undefined, 0],
-  ])("unstorage's clear() with the base %s leaves %i of the client's own values", async (base, left) => {
+    ["data", "cleared", 1],
+    [undefined, "malformed-namespace", 2],
+  ])("unstorage's clear() with the base %s leaves the client's own values", async (base, outcome, left) => {
     const storage = createStorage({ driver: haloDriver({ halo, base }) });
     await Promise.all([storage.setItem("theme", "dark"), halo.set("session", "ada")]);
-    await storage.clear();
+    expect(
+      await storage.clear().then(
+        () => "cleared",
+        ({ slug }) => slug,
+      ),
+    ).toBe(outcome);
     expect(await halo.count()).toBe(left);
   });
 

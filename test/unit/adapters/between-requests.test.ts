@@ -7,8 +7,9 @@ import { haloStorage } from "../../../client/adapters/better-auth.ts";
 import { SESSION_LIST } from "../../../client/adapters/better-auth-sessions.ts";
 import { hitCounter } from "../../../client/adapters/hit-counter.ts";
 import { KeyValueStore } from "../../../client/adapters/key-value-store.ts";
+import { KeyvHalo } from "../../../client/adapters/keyv.ts";
 import { haloSessionStorage, type SessionStrategy } from "../../../client/adapters/react-router.ts";
-import { HaloUnavailableError, text } from "../../../client/index.ts";
+import { type Halo, HaloUnavailableError, text } from "../../../client/index.ts";
 import { twoClients } from "../client/two-clients.ts";
 
 describe("Better Auth", () => {
@@ -146,12 +147,12 @@ describe("the store of Keyv, BentoCache and unstorage", () => {
 
   function twoStores(role: "cache" | "store") {
     const { halo, other, script } = twoClients();
-    return { store: new KeyValueStore(halo, role), other: new KeyValueStore(other, "store"), script };
+    return { halo, store: new KeyValueStore(halo, role), other: new KeyValueStore(other, "store"), script };
   }
 
-  async function entriesOf(store: KeyValueStore): Promise<[string, string][]> {
+  async function entriesOf(halo: Halo): Promise<[string, string][]> {
     const entries = [];
-    for await (const entry of store.entries("")) entries.push(entry);
+    for await (const entry of new KeyvHalo(halo).iterator()) entries.push(entry);
     return entries;
   }
 
@@ -165,20 +166,20 @@ describe("the store of Keyv, BentoCache and unstorage", () => {
     ["its name", "GET /v1/kv/"],
     ["its value", "POST /v1/batch"],
   ] as const)("race: a listing leaves out a key that is deleted before the read of %s", async ([, request]) => {
-    const { store, other, script } = twoStores("cache");
+    const { halo, other, script } = twoStores("cache");
     for (const name of ["kept", LONG]) await other.set(name, "1", text, {});
     script.before(request, () => other.delete(LONG));
-    expect(await entriesOf(store)).toEqual([["kept", "1"]]);
+    expect(await entriesOf(halo)).toEqual([["kept", "1"]]);
   });
 
   test.for([
     ["a name", "GET /v1/kv/"],
     ["the values", "POST /v1/batch"],
   ] as const)("a listing rejects if the read of %s fails, even in a cache", async ([, request]) => {
-    const { store, other, script } = twoStores("cache");
+    const { halo, other, script } = twoStores("cache");
     await other.set(LONG, "1", text, {});
     script.refuse(request);
-    await expect(entriesOf(store)).rejects.toThrow(HaloUnavailableError);
+    await expect(entriesOf(halo)).rejects.toThrow(HaloUnavailableError);
   });
 
   test("a clear of a long prefix rejects if its deletes fail", async () => {

@@ -11,7 +11,7 @@ import { haloCache } from "../../../client/adapters/cachified.ts";
 import { headOf, keyOf } from "../../../client/adapters/keys.ts";
 import { KeyvHalo } from "../../../client/adapters/keyv.ts";
 import unstorageDriver from "../../../client/adapters/unstorage.ts";
-import { text } from "../../../client/index.ts";
+import { type Halo, text } from "../../../client/index.ts";
 import { sleep } from "../../../client/requests/retry.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 import { checkKey } from "../../../worker/http/key.ts";
@@ -134,7 +134,13 @@ const LIBRARIES: Record<string, (prefix: string) => Instance> = {
 test.for(Object.entries(LIBRARIES))(
   "instances of %s with similar prefixes behave as separate maps",
   async ([, open]) => {
-    const prefixes = fc.constantFrom(["user", "users"], [`${LONG}1`, `${LONG}2`], ["a/./b", "a/../b"], ["a…", "a…b"]);
+    const prefixes = fc.constantFrom(
+      ["user", "users"],
+      [`${LONG}1`, `${LONG}2`],
+      ["a/./b", "a/../b"],
+      ["a…", "a…b"],
+      ["a*", "ab"],
+    );
     const steps = fc.record({
       action: fc.constantFrom("set", "set", "set", "delete", "clear"),
       at: fc.constantFrom(0, 1),
@@ -242,6 +248,43 @@ test("two unstorage mounts on one client have their own keys", async () => {
   expect((await storage.getKeys()).sort()).toEqual(["page:1", "pages:1"]);
   await storage.clear("page");
   expect([await storage.getItem("page:1"), await storage.getItem("pages:1")]).toEqual([null, "many"]);
+});
+
+describe.for<[string, (client: Halo) => Pick<Instance, "set" | "get" | "clear">]>([
+  ["Keyv 5", (client) => new Keyv({ store: new KeyvHalo(client), namespace: "", throwOnErrors: true })],
+  ["Keyv 6", (client) => new Keyv6({ store: new KeyvHalo(client) })],
+  ["BentoCache", (client) => new HaloDriver({ halo: client })],
+  [
+    "unstorage",
+    (client) => {
+      const { setItem, getItem, clear } = createStorage({ driver: unstorageDriver({ halo: client }) });
+      return { set: setItem, get: getItem, clear };
+    },
+  ],
+])("clear() of %s without a prefix", ([, open]) => {
+  test("is refused in the default namespace, and removes nothing", async () => {
+    const client = createTestHalo({ onError() {} });
+    await client.increment("invoices", 41);
+    const instance = open(client);
+    await instance.set("k", "cached");
+    await expect(instance.clear()).rejects.toThrow(/would empty the default namespace.*halo\.namespace\(name\)/);
+    expect([await client.get("invoices"), await instance.get("k")]).toEqual([41, "cached"]);
+  });
+
+  test("empties a namespace that the library has for itself", async () => {
+    await halo.increment("invoices", 41);
+    const instance = open(halo.namespace("own"));
+    await instance.set("k", "cached");
+    await instance.clear();
+    expect([await halo.get("invoices"), await halo.namespace("own").count()]).toEqual([41, 0]);
+  });
+});
+
+test("unstorage's driver clears a prefix that ends with a star, and takes the star literally", async () => {
+  const driver = unstorageDriver({ halo, base: "data" });
+  for (const key of ["a*", "a*b", "ab"]) await driver.setItem(key, "1");
+  await driver.clear("a*");
+  expect(await driver.getKeys()).toEqual(["ab"]);
 });
 
 describe("a read of many keys", () => {

@@ -1,10 +1,12 @@
 // The adapters' writes of many values: one batch, in which each value has the effect and the result of a single write.
 
-import { afterEach, expect, test, vi } from "vitest";
+import { Keyv } from "keyv";
+import { Keyv as Keyv6 } from "keyv-6";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { KeyvHalo } from "../../../client/adapters/keyv.ts";
 import unstorage from "../../../client/adapters/unstorage.ts";
 import { type ClientOptions, HaloFullError } from "../../../client/index.ts";
-import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import { CACHE_VALUE_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { pass, timed } from "../../support/fake-time.ts";
 import { clientOf } from "../client/connect.ts";
 import { TestEdge } from "../client/test-edge.ts";
@@ -38,7 +40,7 @@ test("setMany, setItems and deleteMany of 1,000 values each take one request, an
   expect(edge.requests).toEqual([BATCH, BATCH]);
   expect(await Promise.all([keyv.get(keys[0] as string), keyv.get("k1")])).toEqual(["2", "2"]);
   edge.seen.length = 0;
-  expect(await keyv.deleteMany(keys)).toBe(true);
+  expect(await keyv.deleteMany(keys)).toEqual(keys.map(() => true));
   expect([edge.requests, await edge.direct.count()]).toEqual([[BATCH], KEYS.length]);
 });
 
@@ -114,4 +116,44 @@ test("a cache stores the key of a shard that was down in the background", async 
   expect((await timed(keyv.setMany(entriesOf("new")))).result).toEqual([true, false, true]);
   await pass(10_000);
   expect(await stored()).toEqual(["new", "new", "new"]);
+});
+
+test.for([
+  [["a", "absent"], [true, false], true],
+  [["absent", "other"], [false, false], false],
+] as const)("deleteMany of %j has a result for each key in Keyv 6, and one in Keyv 5", async ([keys, each, any]) => {
+  const { halo } = await setUp();
+  const [five, six] = [new Keyv({ store: new KeyvHalo(halo) }), new Keyv6({ store: new KeyvHalo(halo) })];
+  for (const keyv of [five, six]) await keyv.set("a", 1);
+  expect([await six.deleteMany([...keys]), await five.deleteMany([...keys])]).toEqual([each, any]);
+});
+
+describe.for(["in the batch", "by itself"])("setMany with a value that is too large, and is sent %s", (way) => {
+  async function tooLarge(options?: ClientOptions) {
+    const world = await setUp(options);
+    if (way === "in the batch") world.edge.itemFailures.set("b", [{ status: 413, problem: "value-too-large" }]);
+    const value = way === "by itself" ? "x".repeat(CACHE_VALUE_BYTES_MAX + 1) : "new";
+    const entries = KEYS.map((key) => ({ key, value: key === "b" ? value : "new" }));
+    return { ...world, entries, store: new KeyvHalo(world.halo) };
+  }
+
+  test("fails only that entry in Keyv 6, deletes its earlier value, and reports the error", async () => {
+    const { store, entries, onError } = await tooLarge();
+    const keyv = new Keyv6({ store });
+    expect(await keyv.setMany(entries)).toEqual([true, false, true]);
+    expect(await store.hasMany(KEYS)).toEqual([true, false, true]);
+    expect(await keyv.getMany(["a", "c"])).toEqual(["new", "new"]);
+    expect(onError.mock.calls).toEqual([[expect.objectContaining({ slug: "value-too-large" })]]);
+  });
+
+  test("rejects in Keyv 5", async () => {
+    const { store, entries } = await tooLarge();
+    const keyv = new Keyv({ store, namespace: "", useKeyPrefix: false, throwOnErrors: true });
+    await expect(keyv.setMany(entries)).rejects.toMatchObject({ slug: "value-too-large" });
+  });
+
+  test("rejects if the client throws", async () => {
+    const { store, entries } = await tooLarge(THROWS);
+    await expect(new Keyv6({ store }).setMany(entries)).rejects.toMatchObject({ slug: "value-too-large" });
+  });
 });

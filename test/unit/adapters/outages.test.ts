@@ -107,7 +107,7 @@ test.each<[string, Use, unknown]>([
 test.each<[string, Use, number?]>([
   ["Keyv delete", (halo) => new KeyvHalo(halo).delete("k")],
   ["Keyv deleteMany", (halo) => new KeyvHalo(halo).deleteMany(["k"])],
-  ["Keyv clear", (halo) => new KeyvHalo(halo).clear()],
+  ["Keyv clear", (halo) => new KeyvHalo(halo.namespace("users")).clear()],
   ["Keyv iterator", (halo) => new KeyvHalo(halo).iterator().next()],
   ["BentoCache pull", (halo) => new HaloDriver({ halo }).pull("k")],
   ["BentoCache's record of a tag", (halo) => new HaloDriver({ halo }).set("___bc:t:users", "1")],

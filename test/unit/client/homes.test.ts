@@ -106,7 +106,7 @@ describe("across homes", () => {
     halo.faults.unavailable({ home: "enam", times: 1 });
     await expect(halo.purge({ all: true })).rejects.toMatchObject({ slug: "purge-incomplete", failedHomes: ["enam"] });
     expect(await values()).toEqual([undefined, "enam", undefined]);
-    await haloDriver({ halo: halo.near(SYDNEY), cache: true }).clear();
+    await haloDriver({ halo: halo.near(SYDNEY), cache: true }).clear("k");
     expect(await halo.at("enam").get("k")).toBeUndefined();
     await halo.purge({ all: true });
     expect(await values()).toEqual([undefined, undefined, undefined]);
@@ -134,7 +134,7 @@ describe("adapters", () => {
   });
 
   test.for<[string, (client: Halo) => Promise<unknown>]>([
-    ["clear()", (halo) => haloDriver({ halo }).clear()],
+    ["clear()", (halo) => haloDriver({ halo, base: "data" }).clear()],
     ["finishKVMigration", finishKVMigration],
   ])("%s needs only the client's home", async ([, purge]) => {
     halo.faults.unavailable({ home: "enam" });
@@ -145,13 +145,14 @@ describe("adapters", () => {
   });
 
   test("clear() keeps the keys of other homes, unless the client comes from `near`", async () => {
-    for (const home of ["weur", "enam", "oc"]) await halo.at(home).set("k", home);
-    await haloDriver({ halo }).clear();
-    await haloDriver({ halo: halo.at("oc") }).clear();
-    const values = await Promise.all(["weur", "enam", "oc"].map((home) => halo.at(home).get("k")));
+    const own = halo.namespace("own");
+    for (const home of ["weur", "enam", "oc"]) await own.at(home).set("k", home);
+    await haloDriver({ halo: own }).clear();
+    await haloDriver({ halo: own.at("oc") }).clear();
+    const values = await Promise.all(["weur", "enam", "oc"].map((home) => own.at(home).get("k")));
     expect(values).toEqual([undefined, "enam", undefined]);
-    await haloDriver({ halo: halo.near(SYDNEY), cache: true }).clear();
-    expect(await halo.at("enam").get("k")).toBeUndefined();
+    await haloDriver({ halo: own.near(SYDNEY), cache: true }).clear();
+    expect(await own.at("enam").get("k")).toBeUndefined();
   });
 });
 
