@@ -58,7 +58,7 @@ describe("values", () => {
     expect(await halo.get("text", text)).toBe("\ufeffä😀");
   });
 
-  test("that are not what the codec expects reject as such, with the codec's own error", async () => {
+  test("that are not what the codec expects reject as such, with the kind of the codec's error", async () => {
     const { halo } = connect();
     await halo.set("k", "no json", text);
     const error = await halo.get("k", user).catch((found) => found);
