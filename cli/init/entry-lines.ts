@@ -36,6 +36,7 @@ export function entryLines(
   servesKV = false,
 ): readonly string[] {
   const paragraphs = [
+    servesKV && !entry.exportsClasses && exportedHonoApp(entry.code) !== undefined ? NODE_TEST_LINES : [],
     servesKV ? kvLines(entry) : entry.exportsClasses ? [] : [EXPORT_LINE, "", ...CLIENT_LINES],
     entry.exportsClasses && !exportsAdmin(entry) ? ["// For `npx halo-cache`.", ADMIN_EXPORT_LINE] : [],
     scheduledLines(entry, crons),
@@ -60,6 +61,11 @@ export function kvLines({ code, exportsClasses }: Entry): readonly string[] {
   const isExported = new RegExp(String.raw`\b${KV_ENTRYPOINT}\b`).test(code);
   return isExported ? [] : [`export { ${names.join(", ")} } from "halo-cache/kv/worker";`];
 }
+
+const NODE_TEST_LINES: readonly string[] = [
+  "// Node cannot load these lines. If your tests import this file there, put them into a second entry file:",
+  "// see docs/use/migrate-from-kv.md#with-hono-or-tests-in-node",
+];
 
 const CLIENT_LINES: readonly string[] = [
   'import { Halo } from "halo-cache";',

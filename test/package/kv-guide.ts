@@ -15,6 +15,7 @@ const GUIDE = PAGES.flatMap((page) => blocksOf(`docs/use/${page}.md`));
 const LIBRARY = blocksOf("docs/use/kv.md")[0]?.code ?? "";
 const INIT = "1. Add Halo to the configuration";
 const BACKFILL = "4. Run the backfill";
+const SECOND_ENTRY = "With Hono or tests in Node";
 const SERVICE_BINDING = "Migrate with a service binding";
 /** What the guide tells a rehearsal to add to each `kv` command. `--yes` stands for the answer to a question. */
 const REHEARSAL: Readonly<Record<string, string>> = { status: "--local", finish: "--local --yes" };
@@ -189,11 +190,35 @@ export async function migrateInside(project: UserProject): Promise<void> {
   await app.deploy(() => removeBinding(project, guide));
   await app.expectEntries();
   await app.write();
-  expect([...guide.unused]).toEqual([blockOf(SERVICE_BINDING)]);
+  expect([...guide.unused]).toEqual([blockOf(SECOND_ENTRY), blockOf(SECOND_ENTRY, 1), blockOf(SERVICE_BINDING)]);
 
   await app.deploy(async () => undefined, "src/library.ts");
   const stored = (await app.request("", { method: "POST", body: "Hello" })) as { readonly path: string };
   expect(await app.request(stored.path.slice(1))).toEqual({ note: "Hello" });
+}
+
+/** A test as Hono's own guide writes it, which runs in Node. */
+const HONO_TEST = `import app from "./src/index.ts";
+const response = await app.request("/", {}, { SESSIONS: { get: async () => "from the stand-in" } });
+console.log(await response.text());`;
+
+export async function migrateHono(project: UserProject): Promise<void> {
+  await project.write("src/index.ts", blockOf(SECOND_ENTRY).code);
+  await project.write("app.test.mjs", HONO_TEST);
+  await project.run("wrangler", "kv", "key", "put", "user", "7", "--binding", "SESSIONS", "--local");
+  expect(await paste(project, blockOf(INIT).code)).toContain("migrate-from-kv.md#with-hono-or-tests-in-node");
+  const app = new Application(project);
+  await app.deploy(async () => {
+    await project.write("src/worker.ts", blockOf(SECOND_ENTRY, 1).code);
+    await edit(project, "wrangler.jsonc", "src/index.ts", "src/worker.ts");
+  });
+  expect(await paste(project, blockOf(INIT).code)).not.toContain("Add to");
+  expect(await paste(project, `${blockOf(BACKFILL).code} --local --wait 0`)).toContain("1 copied");
+  // Only Halo has the new value, so the reply shows that the binding is replaced.
+  await app.deploy(() => edit(project, "wrangler.jsonc", /,\s*"read": "kv"/, ""));
+  await paste(project, "npx halo-cache kv put SESSIONS user 8 --local");
+  expect(await app.request("")).toBe(8);
+  expect(await paste(project, "node app.test.mjs")).toContain("from the stand-in");
 }
 
 export async function migrateBeside(project: UserProject): Promise<void> {

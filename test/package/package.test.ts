@@ -16,7 +16,7 @@ import { bundlesOnlyUsedParts, hasDocumentedSize } from "./bundles.ts";
 import { documentedOf, gapsOf } from "./docstrings.ts";
 import { exportsEveryResult } from "./inferred-types.ts";
 import { blocksOf, LANGUAGES, TESTED } from "./install-pages.ts";
-import { migrateBeside, migrateInside } from "./kv-guide.ts";
+import { migrateBeside, migrateHono, migrateInside } from "./kv-guide.ts";
 import { DEPENDENCIES, install, packInto, UserProject } from "./project.ts";
 import { locatesError } from "./source-maps.ts";
 import { followTutorial, TUTORIAL_PACKAGES } from "./tutorial.ts";
@@ -247,6 +247,10 @@ describe("docs/use/migrate-from-kv.md", () => {
     timeout: 600_000,
   }, async () => {
     await migrateInside(await create("kv", WORKER));
+  });
+
+  test("a Hono application gets a second entry file, and its tests still run in Node", async () => {
+    await migrateHono(await create("kv", [...WORKER, "hono"]));
   });
 
   test("with --beside, no line of its code changes", async () => await migrateBeside(await create("kv", WORKER)));
