@@ -6,6 +6,7 @@ import { Halo } from "../client/halo.ts";
 import { finishKVMigration, hasMigrationRecords, type KVJob, kvMigrationStatus, migrateKV } from "../client/kv/jobs.ts";
 import { KV_METHODS, Namespace } from "../client/kv/namespace.ts";
 import type { KVMigration } from "../client/kv/types.ts";
+import { defined } from "../client/wire/given.ts";
 import { HaloEntrypoint } from "./exports.ts";
 import { assertDeployed, replaceKVBindings, workersKVOf } from "./kv-replacement.ts";
 
@@ -85,7 +86,7 @@ class KVEntrypoint extends WorkerEntrypoint<object> {
   #client(): Halo {
     const binding = new HaloEntrypoint(this.ctx, this.env);
     const { namespace, home } = this.#props();
-    const halo = new Halo({ binding, namespace });
+    const halo = new Halo({ binding, ...defined({ namespace }) });
     return home === undefined ? halo : halo.at(home);
   }
 

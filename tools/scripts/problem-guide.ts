@@ -191,9 +191,9 @@ const REQUEST = {
   },
   "malformed-namespace": {
     meaning:
-      "The namespace has an invalid name, or differs from the one in a signed URL. The client also refuses `namespace()` on a client that already has one.",
+      "The namespace has an invalid name, or differs from the one in a signed URL. The client also refuses a namespace that is `undefined`, and `namespace()` on a client that already has one. An adapter refuses a `clear()` that would empty the default namespace.",
     action:
-      "Use 1 to 64 lower-case letters, digits, dots, underscores or hyphens. Begin and end with a letter or a digit.",
+      "Use 1 to 64 lower-case letters, digits, dots, underscores or hyphens. Begin and end with a letter or a digit. For the default namespace, leave the option out. For `clear()`, give the adapter a namespace or a prefix of its own.",
   },
   "malformed-home": {
     meaning: "`Halo-Home` has an invalid value, or comes with a signed URL, which names its own home.",

@@ -6,6 +6,7 @@ import path from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { EXIT } from "../../../cli/exit.ts";
 import { sleep } from "../../../client/requests/retry.ts";
+import { defined } from "../../../client/wire/given.ts";
 import type { Fetch } from "../../../client/wire/transport.ts";
 import { runCli } from "../../support/platform/cli.ts";
 import { deployForEachTest } from "../../support/platform/http-api.ts";
@@ -30,7 +31,7 @@ function runAt(megabits: number, args: readonly string[]) {
 }
 
 const storedSizes = async (namespace?: string) =>
-  (await deployed().deployment.client({ namespace }).scanPage()).items.map(({ size }) => size);
+  (await deployed().deployment.client(defined({ namespace })).scanPage()).items.map(({ size }) => size);
 
 test.each([
   [12_000_000, 5],

@@ -3,6 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 import { op } from "../../../client/index.ts";
+import { defined } from "../../../client/wire/given.ts";
 import { READS_MIN } from "../../../durable/shard/reads/region-reads.ts";
 import { needsWriteQuota, PLATFORM_ERRORS } from "../../../tools/platform/profiles.ts";
 import { sweep } from "../../support/effort.ts";
@@ -207,7 +208,7 @@ describe("when a database is full", () => {
 
   /** Writes until a write is refused. Returns the number of values that were written. */
   async function fill({ deployment }: Cluster, namespace?: string): Promise<number> {
-    const halo = deployment.client({ namespace });
+    const halo = deployment.client(defined({ namespace }));
     for (let count = 0; count < 200; count++) {
       const error = await failureOf(halo.set(`key ${count}`, VALUE, { evictable: namespace === undefined }));
       if (error === undefined) continue;
@@ -221,7 +222,7 @@ describe("when a database is full", () => {
   async function writeEventually({ deployment, time }: Cluster, namespace?: string, key = "new"): Promise<void> {
     let error: unknown;
     for (let attempt = 0; attempt < 60; attempt++) {
-      error = await failureOf(deployment.client({ namespace }).set(key, VALUE));
+      error = await failureOf(deployment.client(defined({ namespace })).set(key, VALUE));
       if (error === undefined) return;
       expect(error).toMatchObject(FULL);
       await time.pass(1_000);

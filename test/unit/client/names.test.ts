@@ -2,14 +2,15 @@
 
 import { expect, test } from "vitest";
 import { httpCache } from "../../../client/adapters/http.ts";
-import { HaloInvalidRequestError } from "../../../client/index.ts";
+import { Halo, HaloInvalidRequestError } from "../../../client/index.ts";
+import { signUrl } from "../../../client/signing.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 
 test("a namespace that tenants could share by mistake is refused", () => {
   const halo = createTestHalo();
   for (const name of [undefined, null, "", " a", 7])
     expect(() => halo.namespace(name as never)).toThrow(HaloInvalidRequestError);
-  for (const name of [null, 7, false])
+  for (const name of [undefined, null, 7, false])
     expect(() => createTestHalo({ namespace: name as never })).toThrow(HaloInvalidRequestError);
   for (const parent of [halo.namespace("a").at("weur"), createTestHalo({ namespace: "a" })])
     expect(() => parent.namespace("b")).toThrow(HaloInvalidRequestError);
@@ -43,3 +44,28 @@ test.for(["city:São Paulo", "Washington, D.C.", " 東京 😀 ", '%"a"', "a%20b
     expect(await halo.count()).toBe(0);
   },
 );
+
+test("a namespace that is undefined is refused, and only a missing option selects the default namespace", async () => {
+  const halo = createTestHalo();
+  const { binding } = halo;
+  await halo.set("settings", "of the operator");
+  class Tenant {
+    readonly binding = binding;
+    get namespace() {
+      return undefined;
+    }
+  }
+  const refusal = /malformed-namespace: namespace is undefined.*leave the option out/;
+  for (const options of [{ binding, namespace: undefined }, new Tenant()])
+    expect(() => new Halo(options)).toThrow(refusal);
+  const toSign = {
+    origin: "https://halo.test",
+    method: "GET",
+    key: "k",
+    expiresAt: Date.now(),
+    signingKey: "s",
+  } as const;
+  await expect(signUrl({ ...toSign, namespace: undefined })).rejects.toThrow(refusal);
+  expect(await signUrl(toSign)).not.toContain("namespace");
+  expect(await new Halo({ binding }).get("settings")).toBe("of the operator");
+});
