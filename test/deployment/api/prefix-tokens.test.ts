@@ -33,20 +33,15 @@ interface Limits {
   readonly namespaces?: string[];
 }
 
-/** Each returns a token, and the variables with which Halo accepts it. */
-const KINDS: Record<string, (limits: Limits) => Promise<{ token: string; variables: Record<string, string> }>> = {
-  async scoped(limits) {
-    const user = scoped("user", { scopes: ["read", "write", "purge"], ...limits });
-    return { token: user.token, variables: tokensVariable(user) };
-  },
-  async signed({ prefixes, namespaces }) {
-    const claims = { scope: "read write purge", prefix: prefixes, ns: namespaces };
-    const token = await signed(claims, Math.floor(Date.now() / 1_000) + 3_600);
-    return { token, variables: { HALO_SIGNING_KEY: SIGNING_KEY } };
-  },
+const scopedWith = (limits: Limits) => scoped("user", { scopes: ["read", "write", "purge"], ...limits });
+
+const TOKENS: Readonly<Record<string, (limits: Limits) => Promise<string>>> = {
+  scoped: async (limits) => scopedWith(limits).token,
+  signed: ({ prefixes, namespaces }) =>
+    signed({ scope: "read write purge", prefix: prefixes, ns: namespaces }, Math.floor(Date.now() / 1_000) + 3_600),
 };
 
-describe.for(Object.entries(KINDS))("a %s token", ([, create]) => {
+describe.for(Object.entries(TOKENS))("a %s token", ([, create]) => {
   test.for<[string, Limits, object, string[]]>([
     ["with only a prefix reaches the default namespace", { prefixes: ["7/"] }, {}, [""]],
     ["with only a prefix reaches nothing if that is closed", { prefixes: ["7/"] }, { "": { evict: false } }, []],
@@ -54,9 +49,10 @@ describe.for(Object.entries(KINDS))("a %s token", ([, create]) => {
     ["may name a closed default namespace", { prefixes: ["7/"], namespaces: [""] }, { "": { evict: false } }, [""]],
     ["without limits reaches all namespaces", {}, { "": { evict: false } }, ["", ...OTHERS]],
   ])("%s", async ([, limits, rules, reached]) => {
-    const { token, variables } = await create(limits);
+    const variables = { HALO_SIGNING_KEY: SIGNING_KEY, ...tokensVariable(scopedWith(limits)) };
     const HALO_NAMESPACES = JSON.stringify({ ...RULES, ...rules });
     await withCluster({ HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_NAMESPACES, ...variables }, async (cluster) => {
+      const token = await create(limits);
       const user = new Halo({ url: ORIGIN, token, fetch: (url, init) => cluster.deployment.fetch(url, init) });
       for (const namespace of ["", ...OTHERS]) {
         const inNamespace = (halo: Halo) => (namespace === "" ? halo : halo.namespace(namespace));
