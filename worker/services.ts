@@ -92,6 +92,7 @@ function servicesOfHome(deps: ServiceDeps, pool: CachePool, telemetryOf: (stateO
   const unguarded = isolateClient({
     ...deps,
     pool,
+    namespaces: settings.HALO_NAMESPACES,
     counts: telemetry.metrics.calls,
     options: { ...deps.options, deadlineMs: settings.HALO_DEADLINE_MS },
     nearCache: nearCache && { ...nearCache, deadlineMs: settings.HALO_DEADLINE_MS },

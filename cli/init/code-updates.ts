@@ -1,7 +1,7 @@
 // Explains when a deployment reaches Halo's objects, for `init` and `doctor`.
 //
 // Halo recommends immediate updates. By default, a busy object keeps its old version for up to five minutes, while the
-// Worker already runs the new one. Such an object would store the values of a new namespace without their lifetime.
+// Worker already runs the new one. Such an object could evict the values that a new rule keeps.
 
 import { CF_NAME, isCf } from "../project/cf-lines.ts";
 import { type Config, fieldAt } from "../project/change.ts";
@@ -69,6 +69,6 @@ function deferred(reason: string, seconds?: unknown): string {
   const delay = seconds === undefined ? "five minutes" : `${seconds} s`;
   return (
     `${reason}, so busy objects keep their old settings for up to ${delay} after a deployment: ` +
-    "deploy a namespace's rule that long before the code that relies on it"
+    "deploy a namespace's evict, quota or size limit that long before the code that relies on it"
   );
 }

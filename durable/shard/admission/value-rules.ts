@@ -1,14 +1,13 @@
 // Applies a namespace's rules for values to a write: its largest value, and its default lifetime. Platform-free.
 
-import type { Lifetime } from "../../../common/keys/lifetime.ts";
-import { type Namespaces, valueNamespaceOf, withDefaultLifetime } from "../../../settings/namespace-settings.ts";
-import type { KeyMutation, TransactionOperation } from "../../store/command.ts";
+import { type Namespaces, valueNamespaceOf } from "../../../settings/namespace-settings.ts";
+import type { KeyMutation } from "../../store/command.ts";
 import type { Growth } from "../../store/commands/command.ts";
-import { isOperation } from "../../store/commands/registry.ts";
 import { commandOf } from "../../store/commands/table.ts";
 import { operationGrowths } from "../../store/commands/transaction.ts";
 import { visibleAt } from "../../store/model/lifetime.ts";
 import type { Store } from "../../store/store.ts";
+import { withLifetimes } from "../../wire/default-lifetimes.ts";
 import type { Refusal } from "../../wire/protocol.ts";
 import type { Ports } from "../host/replica-options.ts";
 
@@ -33,11 +32,9 @@ export class ValueRules {
     );
   }
 
+  /** Applies this shard's default lifetimes, for a sender that has not decided them (`hasLifetimes`). */
   withDefaults<M extends KeyMutation>(mutation: M): M {
-    if (mutation.kind !== "transaction") return this.#withLifetime(mutation);
-    const { onSuccess, onFailure } = mutation;
-    const withLifetime = (operation: TransactionOperation) => this.#withLifetime(operation);
-    return { ...mutation, onSuccess: onSuccess.map(withLifetime), onFailure: onFailure.map(withLifetime) };
+    return withLifetimes(mutation, this.#namespaces);
   }
 
   #sizeRefusal(growths: readonly Growth[]): Refusal | undefined {
@@ -61,14 +58,5 @@ export class ValueRules {
     const { ports, store } = this.#deps;
     const clockMs = Math.max(ports.timers.now(), store.clockMs);
     return visibleAt(store.read(slot, key, clockMs), clockMs)?.value.byteLength ?? 0;
-  }
-
-  #withLifetime<T extends KeyMutation | TransactionOperation>(written: T): T {
-    const settings = this.#namespaces.get(valueNamespaceOf(written.key) ?? "");
-    if (settings?.ttlMs === undefined || !isOperation(written)) return written;
-    // Only operations that add bytes can create an entry, which then needs the default lifetime. Other operations keep
-    // the entry's lifetime, or set the one that the client gave.
-    const mayCreate = operationGrowths(written).length > 0;
-    return mayCreate ? withDefaultLifetime(written as T & Lifetime, settings) : written;
   }
 }

@@ -33,6 +33,8 @@ export interface Plan {
   readonly others: readonly Part[];
   readonly deadlineMs: number;
   readonly urgency: number | undefined;
+  /** As in `WriteHints`. */
+  readonly hasLifetimes: true | undefined;
   /** Maximum number of bytes of the values in all votes together. */
   readonly voteBytesMax: number;
   readonly voteSizes: VoteSizes;
@@ -119,10 +121,11 @@ export class CommitAttempt {
 
   /** Returns whether further parts are worth preparing. */
   async #prepare(part: Part, mayWait: boolean, voteBytesMax: number): Promise<boolean> {
-    const { attempt, deadlineMs, urgency } = this.#plan;
+    const { attempt, deadlineMs, urgency, hasLifetimes } = this.#plan;
+    const hints = { hasLifetimes };
     const step = { kind: "prepare", attempt, transaction: part.transaction, hasElse: this.#hasElse } as const;
     const untilMs = Math.min(deadlineMs, this.#deps.ports.timers.now() + STEP_MS_MAX);
-    const answer = await this.#calls.ask(part.shard, { step, mayWait, voteBytesMax, urgency }, untilMs);
+    const answer = await this.#calls.ask(part.shard, { step, mayWait, voteBytesMax, urgency, hints }, untilMs);
     // Counts the part as prepared even after a refusal or no answer, because an earlier delivery of the step may have
     // made an intent.
     this.#prepared.add(part);

@@ -151,6 +151,7 @@ export class Coordinator {
     let conflicts = 0;
     const voteSizes = new VoteSizes();
     const { urgency } = request;
+    const hasLifetimes = request.hints?.hasLifetimes;
     for (let failed = 0; ports.timers.now() < deadlineMs; failed++) {
       // Checks before every attempt. During the last one, a retry of the request may have committed, or the slot or the
       // leadership may have moved.
@@ -163,7 +164,7 @@ export class Coordinator {
       if (targetsOf(first.transaction).every(({ slot }) => this.#deps.guard.ownerRefusal(slot) === undefined)) {
         const id = `${options.shard}.${core.status.term}.${++this.#attempts}`;
         const attempt = { id, slot: whole.slot, since: this.#deps.store.revision };
-        const plan = { attempt, whole, own: first, others, deadlineMs, urgency, voteBytesMax, voteSizes };
+        const plan = { attempt, whole, own: first, others, deadlineMs, urgency, hasLifetimes, voteBytesMax, voteSizes };
         // Only one read-only transaction at a time may lock a key, so that a writer never queues behind many of them.
         const mayLock =
           conflicts >= CONFLICTS_BEFORE_LOCKING && !keysOf(whole).some((key) => this.#lockedForReading.has(key));
@@ -189,7 +190,8 @@ export class Coordinator {
   }
 
   async #tryLocking(plan: Plan, isParallel: boolean): Promise<Tried> {
-    const admitted = this.#deps.admission.admit(plan.own.transaction, { whole: plan.whole });
+    const { whole, hasLifetimes } = plan;
+    const admitted = this.#deps.admission.admit(plan.own.transaction, { whole, hasLifetimes });
     if (admitted.status !== "admitted") return { reply: admitted };
     const own = { ...plan.own, transaction: admitted.mutation };
     const attempt = new CommitAttempt(this.#deps, this.#calls, { ...plan, own });

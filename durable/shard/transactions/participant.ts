@@ -57,7 +57,7 @@ export class Participant {
     if (elsewhere !== undefined) return elsewhere;
     if (step.kind === "abort") return this.#deps.writes.logStep(step, deadlineMs);
     if (step.kind === "prepare") {
-      return withinBytes(await this.#prepareOnce(step, request.mayWait === true, deadlineMs), request.voteBytesMax);
+      return withinBytes(await this.#prepareOnce(step, request, deadlineMs), request.voteBytesMax);
     }
     const preparing = this.#preparing.get(step.id);
     if (preparing !== undefined) preparing.isCancelled = true;
@@ -85,13 +85,17 @@ export class Participant {
    * otherwise wait for the locks of the original. A duplicate that arrives after the intent has ended is prepared again
    * (see `changesOf`).
    */
-  async #prepareOnce(step: PrepareMutation, mayWait: boolean, deadlineMs: number): Promise<WriteReply> {
+  async #prepareOnce(
+    step: PrepareMutation,
+    { mayWait = false, hints }: StepRequest,
+    deadlineMs: number,
+  ): Promise<WriteReply> {
     const { id } = step.attempt;
     if (this.#deps.store.shardMetadata.transactions.intents.has(id)) return this.#answer(CONFLICT);
     const first = this.#preparing.get(id);
     if (first !== undefined) return first.reply;
     const { admission } = this.#deps;
-    const admitted = admission.admit(step.transaction, { isParticipant: true });
+    const admitted = admission.admit(step.transaction, { isParticipant: true, hasLifetimes: hints?.hasLifetimes });
     if (admitted.status !== "admitted") return admitted;
     const release = admission.namespaceReserve.hold(step);
     const reply = this.#prepare({ ...step, transaction: admitted.mutation }, mayWait, deadlineMs);

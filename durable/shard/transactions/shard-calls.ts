@@ -24,7 +24,7 @@ const CALLS_MAX = 12;
  */
 export type StepAnswer = Extract<WriteReply, { status: "ok" | "overloaded" | "full" | "invalid" | "unavailable" }>;
 
-type Asked = Pick<StepRequest, "step" | "mayWait" | "voteBytesMax" | "urgency">;
+type Asked = Pick<StepRequest, "step" | "mayWait" | "voteBytesMax" | "urgency" | "hints">;
 
 interface Leader {
   readonly name: string;

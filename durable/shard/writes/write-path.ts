@@ -61,7 +61,8 @@ export class WritePath {
     if (mutation.kind === "release_fill") commits.watch.wake(mutation.key);
     if ("outcome" in filled) return access.writeReply({ status: "known", clockMs, ...filled });
     hotKeys.noteWrite(mutation.key, ports.timers.now());
-    const admitted = admission.admit(filled.mutation, { isImport: request.isImport, mayWait: true });
+    const { isImport, hints } = request;
+    const admitted = admission.admit(filled.mutation, { isImport, hasLifetimes: hints?.hasLifetimes, mayWait: true });
     const mayWait = admitted.status === "overloaded" && !hasWaited;
     if (mayWait && (await evictionWait.wait([mutation], bytes, deadlineMs))) {
       // All checks run again, because the leader, the slot's owner and the fill lease may have changed meanwhile.

@@ -1,6 +1,6 @@
 // Race: a deferred deployment reaches the Worker at once, but a busy object keeps its old variables for five minutes.
 //
-// Invariant: a namespace's rule applies to every write if the user deploys as `init` configures it, or deploys the rule first.
+// Invariant: a write gets the lifetime of the rules that were deployed with its code, however late the objects restart.
 
 import { expect, test } from "vitest";
 import { missingParts, strategyOf } from "../../../cli/init/requirements.ts";
@@ -30,13 +30,13 @@ async function sessionsThatNeverExpire(cluster: Cluster): Promise<number> {
 }
 
 test.each([
-  ["as init configures it", 0, AFTER_INIT],
-  ["in a deferred deployment", 60, DEFERRED],
-])("a rule that is deployed with its code %s misses %i sessions", (_, missed, options) =>
+  ["as init configures it", AFTER_INIT],
+  ["in a deferred deployment", DEFERRED],
+])("a rule that is deployed with its code %s misses no session", (_, options) =>
   withCluster(SITE, async (cluster) => {
     await cluster.halo.set("visited", true);
     cluster.deployment.deploy(SESSIONS, options);
-    expect(await sessionsThatNeverExpire(cluster)).toBe(missed);
+    expect(await sessionsThatNeverExpire(cluster)).toBe(0);
   }),
 );
 

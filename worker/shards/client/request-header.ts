@@ -16,3 +16,8 @@ export function header(
   const hints = hasHints ? { ...route.hints, ...defined({ countLabel, isolate, relayedReads }) } : route.hints;
   return defined({ v: PROTOCOL_VERSION, to: address.name, ...route, hints, ...urgencyField(urgency) });
 }
+
+/** The header of a request with writes, whose lifetimes the edge has decided. */
+export function writeHeader(address: ReplicaAddress, route: Route, options: Parameters<typeof header>[2]) {
+  return header(address, { ...route, hints: { ...route.hints, hasLifetimes: true } }, options);
+}
