@@ -101,9 +101,7 @@ export class VoterGate {
       });
     for (let round = 0; round < ROUNDS_MAX && decide() === undefined; round++) {
       const decided = new Promise<void>((resolve) => {
-        // Ends the round early only once the Directory has answered. Voters that have all lost their storage would
-        // accept each other, and only the Directory can refuse them.
-        this.#onAnswer = () => this.#answers.has(DIRECTORY) && decide() && resolve();
+        this.#onAnswer = () => decide() && resolve();
       });
       const asked = isInitial || this.#answers.get(DIRECTORY) === "unknown" ? peers : [];
       const calls = [

@@ -144,13 +144,22 @@ test("race: the Directory of a new incarnation does not begin with the variables
     expect(await halo.getMany(KEYS)).toEqual(KEYS);
   }));
 
-test.for(sweep(["fails", "hangs"]))("a shard that was never used starts while the Directory %s", (fault) =>
+test.for(sweep(["fails", "hangs"]))("a shard that was never used starts once a Directory that %s is back", (fault) =>
   withCluster({ HALO_SHARDS: "3" }, async (cluster) => {
-    await cluster.halo.set("key:0", "v");
-    if (fault === "fails") cluster.operator.object(DIRECTORY).stop();
-    else cluster.deployment.onCall = ({ to }) => (to === DIRECTORY ? cluster.time.pass(60_000) : undefined);
-    await store(newIsolate(cluster));
-    expect(await cluster.halo.count()).toBe(KEYS.length);
+    const { deployment, halo, operator, time } = cluster;
+    await halo.set("key:0", "v");
+    const owners = await operator.slots();
+    const ofUnused = KEYS.find((key) => owners[slotOf(key)] !== owners[slotOf("key:0")] && owners[slotOf(key)] !== 0);
+    deployment.onCall = ({ to }) => {
+      if (to !== DIRECTORY) return undefined;
+      return fault === "fails" ? Promise.reject(new Error("Network connection lost.")) : time.pass(60_000);
+    };
+    const once = newIsolate(cluster);
+    await once.set("key:0", "w");
+    await expect(once.get(ofUnused ?? "")).rejects.toMatchObject({ slug: "unavailable" });
+    deployment.onCall = () => undefined;
+    await store(halo);
+    expect(await halo.count()).toBe(KEYS.length);
   }),
 );
 

@@ -26,6 +26,16 @@ function cutOff({ deployment }: Cluster, ...names: readonly string[]): void {
   };
 }
 
+function failRegistrations({ deployment }: Cluster): void {
+  deployment.onCall = ({ to, method }) => {
+    if (to === DIRECTORY && method === "registerVoter") throw new Error("Network connection lost.");
+  };
+}
+
+function isRetryableRefusal({ slug, retryable }: HaloError): boolean {
+  return slug === "unavailable" && retryable !== false;
+}
+
 async function loseDirectory(cluster: Cluster): Promise<void> {
   erase(cluster, DIRECTORY);
   await cluster.operator.published();
@@ -88,13 +98,11 @@ test("the peers keep the record if the Directory and the first voter are erased 
     expect(await cluster.halo.get("k")).toBe("v");
   }));
 
-test("race: a voter that has registered without the Directory is not new when the Directory alone says so", () =>
+test("a voter that an earlier release has registered without the Directory is not new when the Directory alone says so", () =>
   withCluster(ONE_SHARD, async (cluster) => {
-    cluster.deployment.onCall = ({ to, method }) => {
-      if (to === DIRECTORY && method === "registerVoter") throw new Error("Network connection lost.");
-    };
     await cluster.halo.set("k", "v");
     await cluster.operator.untilHibernated();
+    cluster.operator.object(DIRECTORY).disk.observe().sql.exec("DELETE FROM _cf_KV WHERE key = 'storage_ids'");
     erase(cluster, R0);
     cutOff(cluster, R1, R2);
     await expect(cluster.operator.status(R0)).rejects.toThrow("cannot start");
@@ -353,13 +361,36 @@ test.for([
     }),
 );
 
-test("race: all voters are erased, and accept each other before the Directory refuses them", () =>
+test.for([500, 1_500, 4_000])(
+  "race: all voters are erased, and the Directory refuses them only after %i ms",
+  (lateMs) =>
+    withLost(3, [0, 1, 2], async ({ deployment, halo, time }) => {
+      deployment.onCall = ({ to, method }) =>
+        to === DIRECTORY && method === "registerVoter" && new Promise<void>((resolve) => time.after(lateMs, resolve));
+      await expect(halo.get("k")).rejects.toThrow("has lost its storage");
+    }),
+);
+
+test("erased voters refuse retryably while the Directory cannot register them, and for good once it can", () =>
+  withLost(3, [0, 1, 2], async (cluster) => {
+    failRegistrations(cluster);
+    const once = cluster.deployment.client({ retry: { attemptsMax: 1 } });
+    await expect(once.get("k")).rejects.toSatisfy(isRetryableRefusal);
+    cutOff(cluster);
+    await expect(cluster.halo.get("k")).rejects.toThrow("has lost its storage");
+  }));
+
+test("a new shard waits for the Directory, and a shard with data starts without it", () =>
   withCluster(ONE_SHARD, async (cluster) => {
-    const { deployment, halo, time } = cluster;
+    const { deployment, halo, operator } = cluster;
+    failRegistrations(cluster);
+    const once = deployment.client({ retry: { attemptsMax: 1 } });
+    await expect(once.set("k", "v")).rejects.toSatisfy(isRetryableRefusal);
+    cutOff(cluster);
     await halo.set("k", "v");
-    await time.pass(60_000);
-    for (const name of [R0, R1, R2]) erase(cluster, name);
-    deployment.onCall = ({ to, method }) =>
-      to === DIRECTORY && method === "registerVoter" && new Promise<void>((resolve) => time.after(500, resolve));
-    await expect(halo.get("k")).rejects.toThrow("has lost its storage");
+    await operator.untilHibernated();
+    deployment.endEdges();
+    cutOff(cluster, DIRECTORY);
+    await once.set("k", "w");
+    expect(await once.get("k")).toBe("w");
   }));

@@ -24,9 +24,10 @@ test.for([2, 4])("two sets that admit a voter with %i peers share a registrar th
   expect(all.filter((one) => all.some((other) => (one & other) === 0))).toEqual([]);
 });
 
-test("a silent Directory admits neither an only voter nor a later one", () => {
+test("no voter is admitted while the Directory is silent", () => {
   expect(registrationOutcome({}, INITIAL, { directory: undefined, peers: [] })).toBeUndefined();
   const answers = { directory: undefined, peers: ["accepted", "accepted"] } as const;
+  expect(registrationOutcome({}, INITIAL, answers)).toBeUndefined();
   expect(registrationOutcome({ since: 1 }, { generation: 2 }, answers)).toBeUndefined();
 });
 
