@@ -220,6 +220,11 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     return (await this.#call("read", [])) as Topology;
   }
 
+  /** Like `read`, but returns null instead of beginning. A later incarnation asks this, and has other variables. */
+  async storedTopology(): Promise<Topology | null> {
+    return this.#storage.kv.get(BEGUN_KEY) === undefined ? null : this.read();
+  }
+
   /**
    * Logs that an empty cluster starts. Otherwise an edit of the cluster's name or jurisdiction would make every key
    * disappear without a warning.

@@ -40,10 +40,12 @@ export class ReplicaLifecycle {
 
   /** The replica for an edge's request, or a stand-in that refuses the request. */
   async routed(name: string, epoch: number): Promise<RoutedReplica> {
-    const { gate, ownership, timers } = this.#parts;
+    const { gate, ownership, retirement, settings, timers } = this.#parts;
     timers.noteArrival();
     if (this.#open?.isReadReplica === true) this.#noteRead();
     try {
+      // Refuses after a rollback. With the successor's variables, this object can send the edge to the new home instead.
+      if (settings.HALO_INCARNATION.number < (retirement.successor ?? 0)) retirement.assertNotRetired();
       if (!gate.isOpen) await gate.pass(name);
       return await this.#placed(name, epoch);
     } catch (error) {

@@ -179,6 +179,10 @@ export class ReplicaObject extends DurableObject<Variables> implements ReplicaRp
     return this.#enter(args[0]).retire(...args);
   }
 
+  async supersede(...args: Args<"supersede">) {
+    return this.#enter(args[0]).supersede(...args);
+  }
+
   async expireStandby(name: string) {
     return this.#enter(name).expireStandby();
   }

@@ -1,8 +1,9 @@
-// Retires an object that was removed, alone or with its shard. The object deletes its data, and remembers that it must
-// not serve again.
+// Retires an object, which then remembers that it must not serve again. If it was removed, alone or with its shard, it
+// deletes its data. If a recovery has superseded its incarnation, it keeps the data.
 
 import { ExpectedError } from "../../common/expected-error.ts";
 import { putWithFormat } from "../persistence/stored-format.ts";
+import { SupersededError } from "./superseded-error.ts";
 
 /** Key in the object's key-value storage. Present once the object was removed. */
 const RETIRED_KEY = "retired";
@@ -15,6 +16,8 @@ const RETIRED_KEY = "retired";
 interface RetirementRecord {
   /** Whether all other data is deleted. */
   readonly isWiped: boolean;
+  /** The incarnation that has superseded the object's own. Absent: none is known. */
+  readonly successor?: number;
 }
 
 export class Retirement {
@@ -34,13 +37,23 @@ export class Retirement {
     return this.#record?.isWiped === true;
   }
 
+  get successor(): number | undefined {
+    return this.#record?.successor;
+  }
+
   assertNotRetired(): void {
+    if (this.successor !== undefined) throw new SupersededError(this.successor);
     if (this.isRetired) throw new ExpectedError("this replica was removed, alone or with its shard");
   }
 
   /** Stores the retirement record. From now on, no instance of this object opens a replica. */
   begin(): void {
     if (this.#record === undefined) this.#put({ isWiped: false });
+  }
+
+  /** Like `begin`, for an object that keeps its data. A wiped object has nothing to keep, and stays as it is. */
+  supersede(successor: number): void {
+    if (!this.isWiped && successor > (this.successor ?? 0)) this.#put({ isWiped: false, successor });
   }
 
   /**

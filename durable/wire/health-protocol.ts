@@ -1,5 +1,6 @@
 // Pure. What the Directory stores about the health of the cluster.
 
+import type { ReplicaPlacement } from "../../routing/topology/topology.ts";
 import type { CompactionRecord } from "./compaction-protocol.ts";
 import type { LoggedDecision } from "./decision-log.ts";
 
@@ -98,6 +99,25 @@ export interface HealthCheckRecord {
   readonly placementAttempts?: readonly PlacementAttempts[] | undefined;
   /** Every health check writes it, but a stored record of format 4 may lack it. */
   readonly compaction?: CompactionRecord | undefined;
+  /** Absent in the first incarnation, and before the first health check of a later one. */
+  readonly succession?: Succession | undefined;
+}
+
+/** How far the retirement of earlier incarnations has come (worker/health-check/earlier-incarnations.ts). */
+export type Succession =
+  /** Some shard has not been seen with its data yet. `recovered` lists the others. */
+  | { readonly stage: "recovering"; readonly recovered: readonly number[] }
+  /** Every shard has recovered. The work is done once `earlier` is empty. */
+  | { readonly stage: "retiring"; readonly earlier: readonly EarlierIncarnation[] };
+
+export interface EarlierIncarnation {
+  readonly number: number;
+  /** The epoch of its newest known topology. Absent: none is known yet. */
+  readonly epoch?: number | undefined;
+  /** Whether its Directory has answered. */
+  readonly hasHeardDirectory: boolean;
+  /** The objects that have not confirmed their retirement, in the order in which they are called. */
+  readonly unretired: readonly (ReplicaPlacement & { readonly shard: number })[];
 }
 
 export interface PlacementAttempts {

@@ -3,11 +3,12 @@
 
 import { homeOfCluster } from "../regions/homes.ts";
 import { type Jurisdiction, regionsIn } from "../regions/jurisdiction.ts";
+import type { Region } from "../regions/region.ts";
 import { incarnationStartOf } from "./incarnation.ts";
 import { readReplicasOf } from "./read-replicas.ts";
 import { replicaName } from "./replica-name.ts";
 import { type StandbyRegion, standbyOf } from "./standby.ts";
-import { generationIn } from "./topology.ts";
+import { generationIn, type Topology } from "./topology.ts";
 import type { ReplicaView, TopologyView } from "./topology-view.ts";
 
 /** Maximum number of objects that one search asks. That covers about six shards. */
@@ -31,14 +32,10 @@ export interface SourceOptions {
 export function topologySources(known: TopologyView, options: SourceOptions): readonly ReplicaView[] {
   const { cluster, epoch } = known.topology;
   const { region } = known.ownerOf(0).replicas[0] ?? { region: "weur" };
-  const generation = generationIn(incarnationStartOf(epoch));
-  const first = FIRST_REPLICAS.map((replica) => {
-    return { replica, region, generation, name: replicaName({ cluster, shard: 0, replica, generation }) };
-  });
   const sources = [
     ...(known.shard(options.shard ?? 0)?.replicas ?? []),
     ...(known.shard(0)?.replicas ?? []),
-    ...first,
+    ...firstReplicasOf(known.topology, region),
     // Only the main home has read replicas.
     ...(homeOfCluster(cluster) === undefined ? readReplicasOf({ cluster, shard: 0, epoch }) : []),
     ...known.shards.flatMap(({ shard, replicas }) =>
@@ -47,4 +44,15 @@ export function topologySources(known: TopologyView, options: SourceOptions): re
   ].filter((source) => regionsIn(options.jurisdiction).includes(source.region));
   const byName = Map.groupBy(sources, ({ name }) => name);
   return [...byName.values()].flatMap((same) => same.slice(0, 1)).slice(0, TOPOLOGY_SOURCES_MAX);
+}
+
+/** The replicas with which shard 0 may have begun in the incarnation of `epoch`. Their `region` is the caller's guess. */
+export function firstReplicasOf(
+  { cluster, epoch }: Pick<Topology, "cluster" | "epoch">,
+  region: Region,
+): readonly ReplicaView[] {
+  const generation = generationIn(incarnationStartOf(epoch));
+  return FIRST_REPLICAS.map((replica) => {
+    return { replica, region, generation, name: replicaName({ cluster, shard: 0, replica, generation }) };
+  });
 }

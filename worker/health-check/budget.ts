@@ -11,7 +11,8 @@ export interface ShardBudget {
 /**
  * The budget of one invocation, by plan. An invocation may make 10,000 calls, or 1,000 on the free plan. With five
  * replicas, a shard's examination takes 15 to 40 calls, a replica replacement about 30, and its placement up to 250. A
- * placement search adds up to 84. Repeated calls and former standbys add about 100 on the free plan.
+ * placement search adds up to 84. Repeated calls and former standbys add about 100 on the free plan, and the
+ * objects of earlier incarnations 64.
  */
 export const HEALTH_CHECK_SHARDS_MAX = {
   paid: { examined: 64, placed: 8 },

@@ -3,13 +3,17 @@
 
 import { clusterOfHome, type Home, homeOfCluster, homeOfObject, regionOfHome } from "../../../routing/regions/homes.ts";
 import { REGIONS } from "../../../routing/regions/region.ts";
+import type { Topology } from "../../../routing/topology/topology.ts";
 import { readSetting, type Settings, type Variables } from "../../../settings/read.ts";
 import { disposed } from "../disposed.ts";
 import type { DirectoryRpc } from "./directory-rpc.ts";
 import { areRegionsApart, directoryNamespace, type HaloEnv } from "./namespaces.ts";
 
 /** A client of the Directory. Its methods reject if the Directory does not answer. */
-export type DirectoryClient = Omit<DirectoryRpc, keyof Rpc.DurableObjectBranded | "exchangeClusterName">;
+export type DirectoryClient = Omit<
+  DirectoryRpc,
+  keyof Rpc.DurableObjectBranded | "exchangeClusterName" | "storedTopology"
+>;
 
 /**
  * Creates a client that makes a new stub for each call, because a stub belongs to the request that created it. The
@@ -40,6 +44,16 @@ export function createDirectoryClient(env: HaloEnv, cluster: string): DirectoryC
     cancelMoves: async (moves, cause) => disposed(await stub().cancelMoves(moves, cause)),
     settleCancelled: async (moves) => disposed(await stub().settleCancelled(moves)),
   };
+}
+
+/** Returns the topology in the Directory of an earlier incarnation, or null if it has none. */
+export async function topologyOfIncarnation(
+  env: HaloEnv,
+  cluster: string,
+  incarnation: number,
+): Promise<Topology | null> {
+  const stub = directoryNamespace(env).getByName(directoryName(cluster, incarnation)) as unknown as DirectoryRpc;
+  return disposed(await stub.storedTopology());
 }
 
 /**

@@ -13,6 +13,7 @@ import type { RegistrationAnswer, VoterIdentity } from "../voter-registration.ts
 
 export interface DirectoryRpc extends Rpc.DurableObjectBranded {
   read(): Promise<Topology>;
+  storedTopology(): Promise<Topology | null>;
   exchangeClusterName(cluster: string): Promise<string | null>;
   publish(document: unknown, expectedEpoch: number): Promise<PublishReply>;
   registerVoter(voter: VoterIdentity): Promise<RegistrationAnswer>;

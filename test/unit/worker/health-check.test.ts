@@ -73,6 +73,8 @@ class Cluster implements HealthCheckPorts {
   health = async () => ({ healthCheck: this.kept, pausedUntilMs: this.pausedUntilMs });
   probe = async () => undefined;
   expireStandby = async () => true;
+  supersede = async () => null;
+  topologyOfIncarnation = async () => null;
   compact = async () => undefined;
   reserveRows = async () => true;
   updateStandbys = async () => undefined;
