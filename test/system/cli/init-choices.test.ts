@@ -59,11 +59,14 @@ test.each([
   expect(await refusalOf(project, ...LIVE, ...options)).toMatch(/oc is outside the jurisdiction eu.*--jurisdiction ""/);
 });
 
-test.each([[DECLARED], [{ vars: { HALO_SHARDS: "4" } }]])("Halo that was added by hand takes nothing: %j", async (own) => {
-  const project = await createProject({ ...DECLARED, vars: EU, env: { live: own } });
-  await project.init(...LIVE);
-  expect((await live(project)).vars).not.toHaveProperty("HALO_JURISDICTION");
-});
+test.each([[DECLARED], [{ vars: { HALO_SHARDS: "4" } }]])(
+  "Halo that was added by hand takes nothing: %j",
+  async (own) => {
+    const project = await createProject({ ...DECLARED, vars: EU, env: { live: own } });
+    await project.init(...LIVE);
+    expect((await live(project)).vars).not.toHaveProperty("HALO_JURISDICTION");
+  },
+);
 
 describe("replaced KV bindings", () => {
   async function replaced(...mode: string[]) {

@@ -41,7 +41,8 @@ test.each([
   ["[1,\n2", "line 2, column 2: close bracket expected"],
   ["[1]\n [2]", "line 2, column 2: there is text outside the array"],
 ])("the error of %j has its place, wherever the chunks end", async (text, message) => {
-  for (const chunkBytes of [1, 5, 100]) await expect(itemsOf(text, chunkBytes)).rejects.toThrow(new SyntaxError(message));
+  for (const chunkBytes of [1, 5, 100])
+    await expect(itemsOf(text, chunkBytes)).rejects.toThrow(new SyntaxError(message));
 });
 
 test("nesting is limited, above the deepest metadata that KV accepts", async () => {
