@@ -14,6 +14,9 @@ interface Selection {
   readonly local?: boolean | undefined;
 }
 
+/** Matches a command that `init` suggests for one environment, up to the end of its code span or its comment. */
+const SUGGESTED_COMMAND = /npx halo-cache (?:init|console|doctor|kv backfill)\b[^`#]*?(?=`| +#|$)/g;
+
 /** Returns the mode of `vite dev` or `vite build` without --mode. */
 export function defaultViteMode(isLocal: boolean | undefined): string {
   return isLocal === true ? "development" : "production";
@@ -23,7 +26,7 @@ export function defaultViteMode(isLocal: boolean | undefined): string {
  * Returns the environment that a file of Vite's mode selects, and that file. The empty name is the top level.
  * Undefined: no such file selects one, or --env or the shell overrides it.
  */
-export function viteEnvironment({ config, env, local }: Selection): { name: string; file: string } | undefined {
+function viteEnvironment({ config, env, local }: Selection): { name: string; file: string } | undefined {
   const shell = shellVariables();
   if (env !== undefined || shell.CLOUDFLARE_ENV) return undefined;
   const directory = config === undefined ? "." : path.dirname(config);
@@ -43,4 +46,11 @@ export function refuseViteEnvironment(selection: Selection): void {
   throw usageError(
     `${named(found.file)} sets CLOUDFLARE_ENV for Vite, but not for this command: pass --env ${found.name || '""'}, or the environment that you mean`,
   );
+}
+
+/** Adds an empty --env to the suggested commands for the top level, if the project would refuse them without it. */
+export function namingTopLevel(texts: readonly string[], { config }: Selection): readonly string[] {
+  if (viteEnvironment({ config }) === undefined) return texts;
+  const explicit = (command: string) => (command.includes(" --env ") ? command : `${command} --env ""`);
+  return texts.map((text) => text.replaceAll(SUGGESTED_COMMAND, explicit));
 }

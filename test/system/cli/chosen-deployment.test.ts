@@ -110,7 +110,7 @@ describe("with CLOUDFLARE_ENV in a file of Vite's mode", () => {
 
   test.each([
     ...["status", "set a 1 --remote", "kv list S", "kv status", "recover --from enam", "doctor", "doctor --offline"],
-    "token new a --scope read --list tokens.json",
+    ...["token new a --scope read --list tokens.json", "init --yes"],
   ])("`%s` needs --env", async (line) => {
     const { project, run } = await enter(LIVE);
     const before = project.snapshot();
@@ -148,6 +148,14 @@ describe("with CLOUDFLARE_ENV in a file of Vite's mode", () => {
   test("--local needs --env if the file of `vite dev` has the variable", async () => {
     const { run } = await enter({ ".env.development": "CLOUDFLARE_ENV=live\n" });
     expect(await run("status --local")).toMatchObject(refusal(".env.development sets CLOUDFLARE_ENV"));
+  });
+
+  test("`init` suggests only commands that name their environment", async () => {
+    const { run } = await enter(LIVE);
+    const { stdout } = await run("init --yes --env live");
+    expect(stdout).toContain('run `npx halo-cache init --env ""`');
+    expect(stdout).toContain("npx halo-cache console --env live   #");
+    expect((await run('init --yes --env ""')).stdout).toContain('npx halo-cache console --env ""   #');
   });
 
   test("a cluster in HALO_URL needs no --env", async () => {
