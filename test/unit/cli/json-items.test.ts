@@ -3,7 +3,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { textsOf } from "../../../cli/files/input.ts";
-import { jsonItems } from "../../../cli/shared/json-items.ts";
+import { jsonItems } from "../../../cli/transfer/json-items.ts";
 import { scaled } from "../../support/effort.ts";
 
 async function itemsOf(text: string, chunkBytes = 1, charsMax = text.length): Promise<unknown[]> {
