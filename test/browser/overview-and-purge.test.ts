@@ -229,14 +229,15 @@ test("a prefix with a final star cannot be purged, and the dialog says what to w
   await searchKeys(page, "page:*", "starred");
   await page.getByRole("search").getByRole("button", { name: "Purge" }).click();
   const dialog = page.getByRole("dialog");
-  const isDisabled = async () => {
-    await dialog.getByLabel("I understand").check();
-    return await dialog.getByRole("button", { name: "Purge" }).isDisabled();
-  };
+  const confirm = dialog.getByRole("button", { name: "Purge" });
+  await dialog.getByLabel("I understand").check();
   await dialog.getByText('write "page:" instead').waitFor();
-  expect(await isDisabled()).toBe(true);
+  expect(await confirm.isDisabled()).toBe(true);
   await dialog.getByRole("textbox", { name: "Prefix" }).fill("page:");
-  expect(await isDisabled()).toBe(false);
+  await dialog.getByText("0 keys would be purged").waitFor();
+  await dialog.getByLabel("I understand").check();
+  await confirm.click();
+  await dialog.waitFor({ state: "detached" });
 });
 
 test("`default` names a namespace of its own, and only an empty field names the default namespace", async () => {
