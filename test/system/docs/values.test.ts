@@ -74,13 +74,13 @@ test("values.md: the capacity and the cost follow from the defaults of `init` an
   );
 });
 
-test("edge-cases.md: a HaloDecodeError shows the key and the value", async () => {
+test("edge-cases.md: a HaloDecodeError shows the key, and has the value only in its bytes", async () => {
   const halo = createTestHalo();
   const value = "secret, and much more text after it";
   await halo.set("session:ada", value, text);
   await expect(halo.get("session:ada")).rejects.toMatchObject({
     message: expect.stringContaining("session:ada"),
-    cause: { message: expect.stringContaining("secret") },
+    cause: { name: "SyntaxError", message: expect.not.stringContaining("secret") },
     bytes: new TextEncoder().encode(value),
   });
 });
