@@ -247,6 +247,7 @@ describe("the guard", () => {
       "reviewSize",
       "settleCancelled",
       "settleWiped",
+      "storedTopology",
       "updateStandbys",
     ]);
   });
