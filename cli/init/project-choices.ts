@@ -95,10 +95,11 @@ export function runsHalo(config: Config, environment: string | undefined): boole
 
 /**
  * Whether Halo was set up in the environment, by `init` or by hand. Inherited classes alone do not show that, because
- * `init` for the top level causes them.
+ * `init` for the top level causes them. Nor do the rules for namespaces, which a user may copy from a recipe first.
  */
 function hasHalo(config: Config, environment: string | undefined): boolean {
-  if (Object.keys(settingsOf(config, environment)).length > 0) return runsHalo(config, environment);
+  const names = Object.keys(settingsOf(config, environment));
+  if (names.some((name) => name !== "HALO_NAMESPACES")) return runsHalo(config, environment);
   const withoutInheritance = environment === undefined ? config : { env: config.env };
   return liveHaloClasses(withoutInheritance, environment).length > 0;
 }

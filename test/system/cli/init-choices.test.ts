@@ -117,3 +117,10 @@ test.each([
     other === undefined ? [] : [{ verdict: "warn", text }],
   );
 });
+
+test("an environment that has only rules for namespaces gets the choices too", async () => {
+  const rules = { HALO_NAMESPACES: '{"sessions": {"evict": false}}' };
+  const project = await createProject({ ...DECLARED, vars: EU, env: { live: { vars: rules } } });
+  await project.init(...LIVE);
+  expect((await live(project)).vars).toEqual({ ...EU, ...rules });
+});
