@@ -55,6 +55,7 @@ import { markVotersUnknown, recordVoter } from "./voter-registry.ts";
 
 /** Keys in the object's key-value storage. itty-durable stores the document under a key of its own. */
 const HEALTH_CHECK_KEY = "healthCheck";
+const EMPTY_STANDBYS_KEY = "hadEmptyStandbys";
 /** Key in the object's key-value storage: the last refused write of each shard, oldest first. */
 const REFUSED_WRITES_KEY = "refused_writes";
 /** Maximum number of reports, one for each shard of the largest cluster. Older reports belong to removed shards. */
@@ -301,6 +302,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
     const standbys = registeredStandbys(this.#storage);
     return {
       ...(standbys.length === 0 ? {} : { standbys }),
+      ...(this.#storage.kv.get(EMPTY_STANDBYS_KEY) === undefined ? {} : { hadEmptyStandbys: true }),
       ...(decisions === undefined ? {} : { decisions }),
       ...(started === undefined ? {} : { started }),
       ...(healthCheck === undefined ? {} : { healthCheck }),
@@ -451,6 +453,7 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
       log.error("recovery_blocked", { from, shards: silent });
       throw new ExpectedError(`the recovery waits for the standbys of these shards in ${from}: ${silent.join(", ")}`);
     }
+    if ([...standbys.values()].some(({ index }) => index === 0)) putWithFormat(this.#storage, EMPTY_STANDBYS_KEY, true);
     return recoveredTopology(topology, buildTopology(this.#config), standbys, abandoned);
   }
 

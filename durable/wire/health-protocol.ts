@@ -63,6 +63,8 @@ export interface HealthView {
   readonly refusedWrites?: readonly RefusedWrite[] | undefined;
   /** Names of the present and former standbys that may hold data. Absent: none is known. */
   readonly standbys?: readonly string[] | undefined;
+  /** Whether the recovery that began this incarnation has found no data for a shard that the operator had not abandoned. */
+  readonly hadEmptyStandbys?: boolean | undefined;
 }
 
 export interface RefusedWrite {

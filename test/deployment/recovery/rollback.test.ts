@@ -209,3 +209,18 @@ test("the cluster can move back to the region of its retired replicas", () =>
     expect(await halo.getMany(KEYS)).toEqual(["old", "back"]);
     expect((await operator.published()).shards[0]?.replicas).toMatchObject([{ region: "weur" }]);
   }));
+
+test.for(["wnam", "off"])(
+  "an incarnation from a region without data can be taken back, with the standby %s",
+  (HALO_STANDBY) =>
+    withCluster({ ...SITE, HALO_STANDBY }, async ({ deployment, halo, time }) => {
+      for (const key of ["c", "a"]) await halo.set(key, "only copy");
+      await time.pass(61_000);
+      const earlier = { HALO_INCARNATION: "", ...deployment.variables };
+      deployment.deploy({ HALO_INCARNATION: "2:enam" });
+      expect(await halo.getMany(["c", "a"])).toEqual([undefined, undefined]);
+      for (let checks = 0; checks < 2; checks++) await deployment.cron().then(() => time.pass(CRON_MS));
+      deployment.deploy(earlier);
+      expect(await halo.getMany(["c", "a"])).toEqual(["only copy", "only copy"]);
+    }),
+);
