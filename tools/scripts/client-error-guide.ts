@@ -101,7 +101,7 @@ export const CLIENT_EXPLANATIONS: Readonly<Record<string, ClientExplanation>> = 
   undecodable: {
     errorClass: "HaloDecodeError",
     meaning:
-      "The codec cannot read the stored value. Usually the value was written as text or bytes, and is read with the default codec, JSON.",
+      "The codec cannot read the stored value. Usually the value was written as text or bytes, and is read with the default codec, JSON. The codec's own check may also have refused it.",
     change: "No, for a read. A write that returns the previous value may have been applied.",
     action: "Read it with the codec that wrote it, as in `halo.get(key, text)`. `error.bytes` has the stored bytes.",
   },

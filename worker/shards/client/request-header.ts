@@ -1,7 +1,7 @@
 // The fields that every request to a replica has.
 
 import { defined } from "../../../client/wire/given.ts";
-import { PROTOCOL_VERSION, type ReadHints } from "../../../durable/wire/protocol.ts";
+import { PROTOCOL_VERSION, type ReadHints, type WriteHints } from "../../../durable/wire/protocol.ts";
 import { urgencyField } from "../../http/priority.ts";
 import type { Route } from "../call/call-plan.ts";
 import type { ClientRead } from "../operations.ts";
@@ -19,5 +19,6 @@ export function header(
 
 /** The header of a request with writes, whose lifetimes the edge has decided. */
 export function writeHeader(address: ReplicaAddress, route: Route, options: Parameters<typeof header>[2]) {
-  return header(address, { ...route, hints: { ...route.hints, hasLifetimes: true } }, options);
+  const decided: WriteHints = { hasLifetimes: true };
+  return header(address, { ...route, hints: { ...route.hints, ...decided } }, options);
 }
