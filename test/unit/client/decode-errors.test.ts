@@ -55,3 +55,12 @@ describe.for<[string, Codec<unknown>, string]>([
     expect(decodeError.cause).toMatchObject({ name, message: expect.stringContaining("error.bytes") });
   });
 });
+
+test("the error advises another codec only if the value has another content type", async () => {
+  const halo = createTestHalo();
+  const checking = throwing(() => new RangeError("no"));
+  await halo.set("json", 1);
+  await halo.set("text", "a", text);
+  await expect(halo.get("json", checking)).rejects.toThrow("is refused by its codec");
+  await expect(halo.get("text", checking)).rejects.toThrow("give its codec");
+});
