@@ -453,7 +453,8 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
       log.error("recovery_blocked", { from, shards: silent });
       throw new ExpectedError(`the recovery waits for the standbys of these shards in ${from}: ${silent.join(", ")}`);
     }
-    if ([...standbys.values()].some(({ index }) => index === 0)) putWithFormat(this.#storage, EMPTY_STANDBYS_KEY, true);
+    const hasNoKeys = standbys.size > 0 && [...standbys.values()].every(({ keys }) => keys === 0);
+    if (hasNoKeys) putWithFormat(this.#storage, EMPTY_STANDBYS_KEY, true);
     return recoveredTopology(topology, buildTopology(this.#config), standbys, abandoned);
   }
 

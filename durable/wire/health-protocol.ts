@@ -63,7 +63,7 @@ export interface HealthView {
   readonly refusedWrites?: readonly RefusedWrite[] | undefined;
   /** Names of the present and former standbys that may hold data. Absent: none is known. */
   readonly standbys?: readonly string[] | undefined;
-  /** Whether the recovery that began this incarnation has found no data for a shard that the operator had not abandoned. */
+  /** Whether the recovery that began this incarnation has found no key in any standby. */
   readonly hadEmptyStandbys?: boolean | undefined;
 }
 

@@ -224,3 +224,15 @@ test.for(["wnam", "off"])(
       expect(await halo.getMany(["c", "a"])).toEqual(["only copy", "only copy"]);
     }),
 );
+
+test("a recovery retires the old replicas although one shard was never written", () =>
+  withCluster(SITE, async (cluster) => {
+    await cluster.halo.set("c", "old");
+    await cluster.time.pass(61_000);
+    const earlier = await recover(cluster, "enam");
+    await setAll(cluster, "new");
+    await runHealthCheck(cluster);
+    cluster.deployment.deploy(earlier);
+    const reader = cluster.deployment.replicaReader(undefined, { retry: { attemptsMax: 1 } });
+    await expect(reader.get("c")).rejects.toThrow(REASON);
+  }));
