@@ -59,13 +59,20 @@ export class Evictor {
     const free = alive.filter(({ key }) => !isStuck(key));
     const evictable = free.filter((row) => kept.isEvictable(row, "budget"));
     const chosen = new Set(
-      excess === 0 ? [] : eviction.victims(evictable, { revision, keys: kept.evictableKeys }, excess),
+      excess === 0
+        ? []
+        : eviction.victims(
+            evictable,
+            { revision, keys: kept.evictableKeys, wantedShare: excess / kept.evictableBytes },
+            excess,
+          ),
     );
     for (const { namespace, bytes } of excesses) {
       const rows = free.filter((row) => kept.isEvictable(row, "quota") && namespaceOf(row.key) === namespace);
       const keys = kept.evictableKeysIn(namespace);
       const order = isAnonymousNamespace(namespace) ? "age" : "use";
-      for (const row of eviction.victims(rows, { revision, keys }, bytes, order)) chosen.add(row);
+      const wantedShare = bytes / (usage.of(namespace).bytes - kept.bytesIn(namespace));
+      for (const row of eviction.victims(rows, { revision, keys, wantedShare }, bytes, order)) chosen.add(row);
     }
     if (chosen.size > 0) this.#report();
     return [...chosen];

@@ -16,7 +16,7 @@ import { keepsOwner, type PartVerdict } from "./orphans.ts";
 
 /**
  * Number of rows in one slice. At 10 µs per row, a slice takes 3 ms. A single log entry removes all dead rows of a
- * slice, or evicts an eighth of its rows, so the cost per row is low. With the longest possible keys, that entry has
+ * slice, or evicts some of its rows, so the cost per row is low. With the longest possible keys, that entry has
  * 850 kB.
  */
 export const SLICE_ROWS = 256;

@@ -62,11 +62,17 @@ export class EvictionPolicy {
    * chosen either, because they have had no time to be used. They are those of the last `share × keys` versions, so at
    * most that many rows are protected. `keys` counts only evictable values, so some of them are always unprotected.
    *
+   * If a larger share of all evictable bytes must go, `wantedShare` replaces VICTIM_SHARE. It would otherwise take many passes.
+   *
    * The order `age` evicts by age times size. It is for rows that are used once, soon after they are written.
    */
   victims(
     rows: readonly EntryHead[],
-    { revision, keys }: { readonly revision: number; readonly keys: number },
+    {
+      revision,
+      keys,
+      wantedShare = 0,
+    }: { readonly revision: number; readonly keys: number; readonly wantedShare?: number },
     bytesWanted: number,
     order: "use" | "age" = "use",
   ): readonly EntryHead[] {
@@ -88,7 +94,7 @@ export class EvictionPolicy {
       (one, other) =>
         one.priority - other.priority || (one.priority === 0 ? 1 : -1) * (one.row.version - other.row.version),
     );
-    const bytesMax = Math.min(bytesWanted, bytes * VICTIM_SHARE);
+    const bytesMax = Math.min(bytesWanted, bytes * Math.max(VICTIM_SHARE, wantedShare));
     const victims: EntryHead[] = [];
     let freed = 0;
     for (const candidate of ranked) {

@@ -278,3 +278,20 @@ test.each([
   );
   expect(cure.match(/HALO_(?!NAMESPACES)\w+|hash tags|volume/g) ?? []).toEqual(expected);
 });
+
+test.for([
+  ["budget", { storageBytesMax: 400_000, namespaces: new Map() }],
+  ["quota", { storageBytesMax: 1e9, namespaces: new Map([["", { quotaBytesPerShard: 400_000 }]]) }],
+] as const)("kept data that takes over a %s evicts the cache in few passes", ([, storage]) => {
+  const shard = new CollectedShard(storage);
+  shard.apply(...range(1_000).map((at) => cached(`page ${at}`)));
+  shard.apply(put("order", { value: new Uint8Array(399_000) }));
+  shard.checkpoint();
+  const reports = new Set();
+  for (let turns = 0; turns < 1_000 && shard.store.usage.bytes > 400_000; turns++, shard.commit()) {
+    shard.turn();
+    reports.add(shard.passes.report);
+  }
+  expect(shard.store.usage.bytes).toBeLessThanOrEqual(400_000);
+  expect(reports.size).toBeLessThan(5);
+});
