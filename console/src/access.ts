@@ -16,11 +16,27 @@ export type WhoAmI = z.infer<typeof whoAmISchema>;
  */
 export const me = signal<WhoAmI | undefined>(undefined);
 
-/** How the page names the limits of the token. Undefined: the token has the admin scope, or its scopes are unknown. */
+/** The scopes that the console's controls need, and what for. No scope includes another of these. */
+const USES = [
+  ["read", "list and view keys"],
+  ["write", "edit keys"],
+  ["purge", "purge"],
+  ["admin", "change the cluster"],
+] as const satisfies readonly (readonly [Scope, string])[];
+
+/** Says what the token cannot do. Undefined: it can use every control, or its scopes are unknown. */
 export const restriction = computed(() => {
-  if (me.value === undefined || may("admin")) return undefined;
-  return may("write") || may("purge") ? "Limited access" : "Read only";
+  const needs = USES.filter(([scope]) => lacks(scope)).map(([scope, use]) => `${scope} to ${use}`);
+  if (me.value === undefined || needs.length === 0) return undefined;
+  const { id, scopes } = me.value;
+  const kind = may("write") || may("purge") || may("admin") ? "Limited access" : "Read only";
+  return `${kind}: ${id} has the scopes ${scopes.join(", ")}. It needs ${new Intl.ListFormat("en").format(needs)}.`;
 });
+
+/** Whether the token is known to lack the scope. */
+export function lacks(scope: Scope): boolean {
+  return me.value !== undefined && !may(scope);
+}
 
 export function may(scope: Scope): boolean {
   return me.value?.scopes.includes(scope) === true;

@@ -2,7 +2,7 @@
 
 import type { FunctionComponent } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { me, restriction } from "./access.ts";
+import { restriction } from "./access.ts";
 import { linkedHome, signOut, token } from "./api.ts";
 import { duration } from "./format.ts";
 import { link, linkProblem, staleMs, view } from "./live.ts";
@@ -70,8 +70,7 @@ function Console() {
         <h1 class="unseen">{TITLES[name]}</h1>
         {restriction.value !== undefined && (
           <p class="read-only" data-testid="read-only">
-            {restriction.value}: {me.value?.id} has the scopes {me.value?.scopes.join(", ")}. Other actions are
-            disabled.
+            {restriction.value}
           </p>
         )}
         <UnhealthyHomes />

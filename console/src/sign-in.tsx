@@ -40,7 +40,8 @@ export function SignIn() {
           aria-describedby="token-note"
         />
         <p class="note" id="token-note">
-          Use an admin token, or an observe token for read-only access. It is kept in memory until you reload the page.
+          The token needs the scope observe to look at the cluster, or admin to change it. To work with keys, it also
+          needs read, write or purge. It is kept in memory until you reload the page.
         </p>
         <Problem text={action.problem} />
         <button type="submit" class="primary" disabled={action.isBusy}>
