@@ -1,15 +1,15 @@
-// Pure. HALO_NAMESPACES: settings of namespaces, by name. The empty name is the default namespace.
+// Pure. HALO_NAMESPACES: settings of namespaces, by name or pattern. The empty name is the default namespace.
 //
-//   {"sessions": {"ttlMs": 1800000}, "ledger": {"quotaBytesPerShard": 1000000000, "evict": false}}
+//   {"sessions": {"ttlMs": 1800000}, "tenant-*": {"quotaBytesPerShard": 1000000000, "evict": false}}
 
 import * as z from "zod/mini";
 import { DEFAULT_NAMESPACE, NAMESPACE_PATTERN } from "../common/keys/keyspace.ts";
 import { LARGE_VALUE_BYTES_MAX, TTL_MS_MAX } from "../common/keys/limits.ts";
 import { BALANCE_POLICIES, EXPECTED_BALANCE_POLICY } from "../routing/balancing/balance-policy.ts";
 import { json, type Kind, quoted } from "./kinds.ts";
-import type { Namespaces } from "./namespace-settings.ts";
+import { type Namespaces, prefixOfPattern } from "./namespace-settings.ts";
 
-/** The most namespaces in the variable, which the platform limits to 5 kB. */
+/** The most rules in the variable, which the platform limits to 5 kB. */
 export const NAMED_NAMESPACES_MAX = 64;
 
 const EXPECTED_QUOTA_NAME = "expected quotaBytesPerShard: a quota applies to each shard, not to the whole cluster";
@@ -26,8 +26,16 @@ const namespaceSchema = z.lazy(() =>
 );
 
 const isNamespace = (name: string) => name === DEFAULT_NAMESPACE || NAMESPACE_PATTERN.test(name);
-const invalidName = (document: object) => Object.keys(document).find((name) => !isNamespace(name));
-const EXPECTED_NAMES = 'expected names of 1 to 64 of a-z, 0-9, ".", "_", "-", or "" for the default namespace';
+
+/** Whether it is the name of a namespace, or the beginning of one followed by a star. */
+function isRuleName(name: string): boolean {
+  const prefix = prefixOfPattern(name);
+  return prefix === undefined ? isNamespace(name) : isNamespace(prefix) || isNamespace(`${prefix}0`);
+}
+
+const invalidName = (document: object) => Object.keys(document).find((name) => !isRuleName(name));
+const EXPECTED_NAMES =
+  'expected names of 1 to 64 of a-z, 0-9, ".", "_", "-", patterns with one final star like "tenant-*", or "" for the default namespace';
 
 export const namespaceSettings: Kind<Namespaces> = json(
   () =>
@@ -38,7 +46,7 @@ export const namespaceSettings: Kind<Namespaces> = json(
         }),
         z.refine(
           (document) => Object.keys(document).length <= NAMED_NAMESPACES_MAX,
-          `expected at most ${NAMED_NAMESPACES_MAX} namespaces`,
+          `expected at most ${NAMED_NAMESPACES_MAX} rules: a pattern like "tenant-*" covers many namespaces`,
         ),
       ),
       z.transform((document) => new Map(Object.entries(document))),

@@ -3,7 +3,7 @@
 import { databaseBytesMaxOf, PROXY_SHARE, storageBudgetOf } from "../../common/keys/budget.ts";
 import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
 import { shardsOnPlan } from "../../settings/cluster.ts";
-import { type Namespaces, NO_NAMESPACES } from "../../settings/namespace-settings.ts";
+import { type Namespaces, NO_NAMESPACES, ruleOf } from "../../settings/namespace-settings.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
 import { timingFor } from "../raft/config.ts";
 import type { ShardReplicaOptions } from "../shard/host/replica-options.ts";
@@ -31,7 +31,7 @@ export function replicaSettings(
 function namespacesOf(settings: ObjectSettings, budget: number): Namespaces {
   const { HALO_NAMESPACES: namespaces = NO_NAMESPACES } = settings;
   if (settings.HALO_ORIGIN === undefined) return namespaces;
-  const given = namespaces.get(PROXY_NAMESPACE);
+  const given = ruleOf(namespaces, PROXY_NAMESPACE);
   const spareBytesMax = given?.quotaBytesPerShard === undefined ? budget * PROXY_SHARE : budget;
   return new Map(namespaces).set(PROXY_NAMESPACE, { ...given, evict: given?.evict ?? true, spareBytesMax });
 }

@@ -4,7 +4,7 @@
 // with the code that writes, while a shard may keep the previous rules for minutes.
 
 import type { Lifetime } from "../../common/keys/lifetime.ts";
-import { type Namespaces, valueNamespaceOf, withDefaultLifetime } from "../../settings/namespace-settings.ts";
+import { type Namespaces, ruleOf, valueNamespaceOf, withDefaultLifetime } from "../../settings/namespace-settings.ts";
 import type { KeyMutation, TransactionOperation } from "../store/command.ts";
 import { isOperation } from "../store/commands/registry.ts";
 import { operationGrowths } from "../store/commands/transaction.ts";
@@ -17,7 +17,7 @@ export function withLifetimes<T extends KeyMutation | TransactionOperation>(writ
     return { ...written, onSuccess: written.onSuccess.map(decided), onFailure: written.onFailure.map(decided) };
   }
   const namespace = valueNamespaceOf(written.key);
-  const settings = namespace === undefined ? undefined : namespaces.get(namespace);
+  const settings = namespace === undefined ? undefined : ruleOf(namespaces, namespace);
   if (settings?.ttlMs === undefined || !isOperation(written)) return written;
   // Only operations that add bytes can create an entry, which then needs the default lifetime. Other operations keep
   // the entry's lifetime, or set the one that the client gave.

@@ -8,7 +8,7 @@ import type { Conditions } from "../../../common/keys/conditions.ts";
 import { chargedNamespaceOf } from "../../../common/keys/keyspace.ts";
 import { SELFTEST_NAMESPACES_MAX, UNLISTED_NAMESPACES_MAX } from "../../../common/keys/limits.ts";
 import { FIXED_NAMESPACES, isSelftestNamespace } from "../../../common/keys/reserved-namespaces.ts";
-import type { Namespaces } from "../../../settings/namespace-settings.ts";
+import { isListed, type Namespaces } from "../../../settings/namespace-settings.ts";
 import { intactOrUndefined } from "../../persistence/port/damage.ts";
 import type { RaftNode } from "../../raft/raft-node.ts";
 import { decodeBatch } from "../../store/batch-codec.ts";
@@ -80,7 +80,10 @@ export class NamespaceReserve {
 
   #needsNoPlace(name: string): boolean {
     return (
-      this.#deps.store.usage.has(name) || FIXED_NAMESPACES.has(name) || this.#listed.has(name) || this.#held.has(name)
+      this.#deps.store.usage.has(name) ||
+      FIXED_NAMESPACES.has(name) ||
+      isListed(this.#listed, name) ||
+      this.#held.has(name)
     );
   }
 

@@ -11,6 +11,7 @@ import {
 } from "../../../common/keys/budget.ts";
 import { chargedNamespaceOf, isPinnedKey, isRecordKey } from "../../../common/keys/keyspace.ts";
 import { isResizing } from "../../../routing/topology/resize.ts";
+import { ruleOf } from "../../../settings/namespace-settings.ts";
 import type { ForgetOutcomesMutation } from "../../store/command.ts";
 import type { Store } from "../../store/store.ts";
 import type { Ports, StorageOptions } from "../host/replica-options.ts";
@@ -75,7 +76,7 @@ export class Occupancy {
   quota(namespace: string): number {
     const { namespaces, storageBytesMax } = this.#storage;
     const quota = quotaOf(this.#storage, namespace);
-    const spareBytesMax = namespaces.get(namespace)?.spareBytesMax;
+    const spareBytesMax = ruleOf(namespaces, namespace)?.spareBytesMax;
     if (spareBytesMax === undefined) return quota;
     const otherBytes = this.usedBytes - this.#deps.store.usage.of(namespace).bytes;
     return Math.max(0, Math.min(quota, spareBytesMax, storageBytesMax * SPARE_FILL_SHARE - otherBytes));

@@ -1,6 +1,6 @@
 // Applies a namespace's rules for values to a write: its largest value, and its default lifetime. Platform-free.
 
-import { type Namespaces, valueNamespaceOf } from "../../../settings/namespace-settings.ts";
+import { type Namespaces, ruleOf, valueNamespaceOf } from "../../../settings/namespace-settings.ts";
 import type { KeyMutation } from "../../store/command.ts";
 import type { Growth } from "../../store/commands/command.ts";
 import { commandOf } from "../../store/commands/table.ts";
@@ -41,7 +41,7 @@ export class ValueRules {
     const sizes = new Map<string, number>();
     for (const { slot, key, valueBytes: written, isAppended } of growths) {
       const namespace = valueNamespaceOf(key) ?? "";
-      const max = this.#namespaces.get(namespace)?.maxValueBytes;
+      const max = ruleOf(this.#namespaces, namespace)?.maxValueBytes;
       if (max === undefined) continue;
       const present = isAppended === true ? (sizes.get(key) ?? this.#valueBytes(slot, key)) : 0;
       const valueBytes = present + written;

@@ -4,13 +4,14 @@
 import { type BalancePolicy, Balancers } from "../../../routing/balancing/balance-policy.ts";
 import type { LoadBalancer } from "../../../routing/balancing/load-balancer.ts";
 import type { Region } from "../../../routing/regions/region.ts";
+import { NO_NAMESPACES, ruleOf } from "../../../settings/namespace-settings.ts";
 import type { Settings } from "../../../settings/read.ts";
 import { type GroupMember, SHORT_QUEUE_MS } from "./group-member.ts";
 import type { ShardGroup } from "./shard-group.ts";
 
 export interface BalancePolicies {
   readonly balancers: Balancers;
-  readonly ofNamespace: ReadonlyMap<string, BalancePolicy>;
+  readonly ofNamespace: Pick<ReadonlyMap<string, BalancePolicy>, "get">;
 }
 
 export interface ReplicaOrderDeps {
@@ -24,12 +25,10 @@ export interface ReplicaOrderDeps {
 
 /** Returns the balancers that the settings ask for. `from` returns the region from which the calls leave. */
 export function balancingOf(settings: Settings, from: () => Region): Pick<ReplicaOrderDeps, "balancer" | "policies"> {
-  const { HALO_BALANCE, HALO_REGION_WEIGHTS, HALO_NAMESPACES = [] } = settings;
+  const { HALO_BALANCE, HALO_REGION_WEIGHTS, HALO_NAMESPACES = NO_NAMESPACES } = settings;
   const balancers = new Balancers({ from, weights: HALO_REGION_WEIGHTS });
-  const named = [...HALO_NAMESPACES].flatMap(([name, { balance }]) =>
-    balance === undefined ? [] : [[name, balance] as const],
-  );
-  return { balancer: balancers.of(HALO_BALANCE), policies: { balancers, ofNamespace: new Map(named) } };
+  const ofNamespace = { get: (namespace: string) => ruleOf(HALO_NAMESPACES, namespace)?.balance };
+  return { balancer: balancers.of(HALO_BALANCE), policies: { balancers, ofNamespace } };
 }
 
 export class ReplicaOrder {
