@@ -13,7 +13,7 @@ const MOVE_TO_PAID = 'move to the Workers Paid plan and set HALO_PLAN to "paid"'
 
 type FullLimit = Pick<KeptShortage, "limit" | "namespace" | "isEndUsers">;
 
-/** The reason for which a write is refused. `cure`: the result of `budgetCure`. */
+/** The reason for which a write is refused. `cure`: the result of `budgetCure`, if the limit is the budget. */
 export function fullReason(shortage: FullLimit, cure: string, records?: RecordsCause): string {
   const reason = limitReason(shortage, cure);
   if (records === undefined) return reason;

@@ -17,6 +17,7 @@ import { accountedBytes } from "../../store/model/sizes.ts";
 import type { Store } from "../../store/store.ts";
 import type { NamespaceSize } from "../../wire/move-protocol.ts";
 import { ByteSums } from "./byte-sums.ts";
+import { NamespaceSum } from "./namespace-sum.ts";
 import type { Purpose } from "./reserve.ts";
 
 type Row = Pick<Entry, "key" | "extras">;
@@ -38,12 +39,14 @@ function evictablePart(namespaces: Namespaces, namespace: string, limit: Limit, 
 export class KeptData {
   readonly #store: Store;
   readonly #namespaces: Namespaces;
+  readonly #bytes: NamespaceSum;
   /** By key: the size of end users' evictable rows that are in flight. A later write can make such a row kept. */
   readonly evictableInFlight = new ByteSums();
 
   constructor(store: Store, namespaces: Namespaces) {
     this.#store = store;
     this.#namespaces = namespaces;
+    this.#bytes = new NamespaceSum(store.usage, (size) => keptBytesOf(namespaces, size.namespace, size, "budget"));
   }
 
   /** Whether the row is a value that may be evicted to keep `limit`. */
@@ -110,7 +113,7 @@ export class KeptData {
 
   /** The bytes that a full shard cannot evict. */
   get bytes(): number {
-    return this.#store.usage.sumOf((namespace, counts) => keptBytesOf(this.#namespaces, namespace, counts, "budget"));
+    return this.#bytes.total;
   }
 
   /** The most bytes that a full shard can evict. */
@@ -143,11 +146,12 @@ export class KeptData {
   neededBytes(deadBytes: number): number {
     const { usage } = this.#store;
     let pinnedMax = 0;
-    const bytes = usage.sumOf((namespace, counts) => {
-      if (isAnonymousNamespace(namespace)) return 0;
+    const anonymousBytes = usage.sumOf((namespace, counts) => {
+      if (isAnonymousNamespace(namespace)) return keptBytesOf(this.#namespaces, namespace, counts, "budget");
       pinnedMax = Math.max(pinnedMax, counts.pinnedBytes);
-      return keptBytesOf(this.#namespaces, namespace, counts, "budget");
+      return 0;
     });
+    const bytes = this.bytes - anonymousBytes;
     // A namespace may hold only as much of PINNED_SHARE as stays free.
     return Math.max(bytes - deadBytes, pinnedMax === 0 ? 0 : (pinnedMax + usage.pinnedBytes) / PINNED_SHARE);
   }

@@ -1,7 +1,6 @@
 // How full a shard's budget and its namespaces' quotas are, and how much must be evicted or forgotten to keep them. Rows
 // of all kinds count, and so do the idempotency records that give way. Kept records are rows. Platform-free.
 
-import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
 import {
   FULL_CACHE_SHARE,
   NAMESPACE_OUTCOME_BYTES_MIN,
@@ -9,7 +8,7 @@ import {
   OUTCOMES_TRIM_SHARE,
   SPARE_FILL_SHARE,
 } from "../../../common/keys/budget.ts";
-import { chargedNamespaceOf, isPinnedKey, isRecordKey } from "../../../common/keys/keyspace.ts";
+import { isPinnedKey, isRecordKey } from "../../../common/keys/keyspace.ts";
 import { isResizing } from "../../../routing/topology/resize.ts";
 import { ruleOf } from "../../../settings/namespace-settings.ts";
 import type { ForgetOutcomesMutation } from "../../store/command.ts";
@@ -17,6 +16,7 @@ import type { Store } from "../../store/store.ts";
 import type { Ports, StorageOptions } from "../host/replica-options.ts";
 import { ByteSums } from "./byte-sums.ts";
 import type { KeptData } from "./kept-data.ts";
+import { type Mark, QuotaWatch } from "./quota-watch.ts";
 import type { Held } from "./reserve.ts";
 import { evictionMarks, quotaOf, quotaShareOf } from "./storage-limits.ts";
 
@@ -33,8 +33,7 @@ export class Occupancy {
   readonly #storage: StorageOptions;
   readonly #kept: KeptData;
   readonly #outcomeBytesMax: number;
-  /** The anonymous namespaces without settings that this replica has admitted writes to, until they are empty again. */
-  readonly #anonymous = new Set<string>();
+  readonly #watch: QuotaWatch;
   /**
    * The namespaces that have been full caches during the running resize. They are remembered, because departing slots
    * and eviction make a full cache look less than full for a while.
@@ -60,6 +59,7 @@ export class Occupancy {
     this.#storage = storage;
     this.#kept = kept;
     this.#outcomeBytesMax = outcomeBytesMax ?? Math.max(NAMESPACE_OUTCOME_BYTES_MIN, storageBytesMax * OUTCOMES_SHARE);
+    this.#watch = new QuotaWatch(deps.store, (namespace) => this.#marksOf(namespace));
   }
 
   /**
@@ -112,14 +112,6 @@ export class Occupancy {
     return quotaShareOf(this.#storage, this.#deps.store.usage.of(namespace));
   }
 
-  /** Returns whether the key is in an anonymous namespace. If so, garbage collection watches that namespace's quota. */
-  noteAnonymous(key: string): boolean {
-    const namespace = chargedNamespaceOf(key);
-    if (!isAnonymousNamespace(namespace)) return false;
-    if (!this.#storage.namespaces.has(namespace)) this.#anonymous.add(namespace);
-    return true;
-  }
-
   /** Makes eviction free this many bytes of the namespace's quota, for a write that has not found them. */
   awaitQuota(namespace: string, bytes: number): void {
     this.#refusedBytes.set(namespace, Math.max(bytes, this.#refusedBytes.get(namespace) ?? 0));
@@ -152,9 +144,11 @@ export class Occupancy {
   /** The namespaces above their quota that have values to evict. `isUnderWay`: whether eviction has started. */
   excesses(isUnderWay: boolean): readonly Excess[] {
     const found: Excess[] = [];
-    for (const namespace of this.#namespacesWithQuota()) {
+    for (const namespace of new Set([
+      ...this.#watch.above(isUnderWay ? "stop" : "start"),
+      ...this.#refusedBytes.keys(),
+    ])) {
       const quota = this.rowQuota(namespace);
-      if (quota === Number.POSITIVE_INFINITY) continue;
       const { bytes } = this.#deps.store.usage.of(namespace);
       const keptBytes = this.#kept.bytesIn(namespace);
       const { startBytes, stopBytes } = evictionMarks(quota, keptBytes);
@@ -176,12 +170,8 @@ export class Occupancy {
       if (bytes > limit)
         found.push({ kind: "forget_outcomes", bytesMax: Math.floor(limit * OUTCOMES_TRIM_SHARE), namespace });
     };
-    for (const namespace of this.#namespacesWithQuota()) {
-      const bytes = outcomeQueues.bytesIn(namespace);
-      if (bytes > NAMESPACE_OUTCOME_BYTES_MIN) {
-        check(bytes, Math.max(NAMESPACE_OUTCOME_BYTES_MIN, this.quota(namespace) * OUTCOMES_SHARE), namespace);
-      }
-    }
+    for (const namespace of this.#watch.above("outcomes"))
+      check(outcomeQueues.bytesIn(namespace), this.#outcomeBytesMaxIn(namespace), namespace);
     // Checks the shard's limit only when all namespaces are within theirs. Otherwise one namespace's excess would
     // displace the records of other namespaces.
     if (found.length === 0) check(outcomeQueues.bytes, this.#outcomeBytesMax);
@@ -201,15 +191,15 @@ export class Occupancy {
     return this.usedBytes > this.#storage.storageBytesMax && this.#kept.evictableBytes > 0;
   }
 
-  /** The namespaces that may have a quota. Forgets the anonymous ones that are empty: their next write adds them again. */
-  #namespacesWithQuota(): readonly string[] {
+  #outcomeBytesMaxIn(namespace: string): number {
+    return Math.max(NAMESPACE_OUTCOME_BYTES_MIN, this.quota(namespace) * OUTCOMES_SHARE);
+  }
+
+  #marksOf(namespace: string): Record<Mark, boolean> {
     const { outcomeQueues, usage } = this.#deps.store;
-    for (const name of this.#anonymous) {
-      if (usage.of(name).bytes + outcomeQueues.bytesIn(name) + this.reserved.of(name) === 0) {
-        this.#anonymous.delete(name);
-        this.#refusedBytes.delete(name);
-      }
-    }
-    return [...this.#storage.namespaces.keys(), ...this.#anonymous];
+    const { bytes } = usage.of(namespace);
+    const { startBytes, stopBytes } = evictionMarks(this.rowQuota(namespace), this.#kept.bytesIn(namespace));
+    const outcomes = outcomeQueues.bytesIn(namespace) > this.#outcomeBytesMaxIn(namespace);
+    return { stop: bytes > stopBytes, start: bytes > startBytes, outcomes };
   }
 }

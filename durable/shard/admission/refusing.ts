@@ -78,12 +78,13 @@ function fullLimitOf(options: StorageOptions, counters: Counters): Limit | undef
     // A limit of a few kilobytes would otherwise seem full while it is empty.
     return heldBytes > Math.max(limitBytes - SMALL_WRITE_BYTES, limitBytes * KEPT_WARN_SHARE);
   };
-  if (isFull(options.storageBytesMax, outcomeQueues.bytes)) return { limit: "budget" };
-  for (const namespace of options.namespaces.keys()) {
+  const isQuotaFull = (namespace: string): boolean => {
     const quota = quotaOf(options, namespace);
-    const outcomeBytes = Math.min(outcomeQueues.bytesIn(namespace), quota * OUTCOMES_SHARE);
-    if (!isAnonymousNamespace(namespace) && isFull(quota, outcomeBytes, namespace))
-      return { limit: "quota", namespace };
-  }
-  return undefined;
+    if (quota === Number.POSITIVE_INFINITY || isAnonymousNamespace(namespace)) return false;
+    return isFull(quota, Math.min(outcomeQueues.bytesIn(namespace), quota * OUTCOMES_SHARE), namespace);
+  };
+  if (isFull(options.storageBytesMax, outcomeQueues.bytes)) return { limit: "budget" };
+  // Each replica has its own order of namespaces, and all should name the same one.
+  const [namespace] = [...counters.usage.names()].filter(isQuotaFull).sort();
+  return namespace === undefined ? undefined : { limit: "quota", namespace };
 }

@@ -29,6 +29,12 @@ export class Evictor {
     return this.overLimit.length > 0;
   }
 
+  /** Returns those of the limits that are still exceeded. */
+  stillOver(limits: readonly string[]): readonly string[] {
+    const overLimit = new Set(this.#overLimit);
+    return limits.filter((limit) => overLimit.has(limit));
+  }
+
   leadershipChanged(): void {
     this.#overLimit = [];
   }
@@ -67,8 +73,13 @@ export class Evictor {
             excess,
           ),
     );
+    const byNamespace = Map.groupBy(
+      free.filter((row) => kept.isEvictable(row, "quota")),
+      ({ key }) => namespaceOf(key),
+    );
     for (const { namespace, bytes } of excesses) {
-      const rows = free.filter((row) => kept.isEvictable(row, "quota") && namespaceOf(row.key) === namespace);
+      const rows = byNamespace.get(namespace);
+      if (rows === undefined) continue;
       const keys = kept.evictableKeysIn(namespace);
       const order = isAnonymousNamespace(namespace) ? "age" : "use";
       const wantedShare = bytes / (usage.of(namespace).bytes - kept.bytesIn(namespace));

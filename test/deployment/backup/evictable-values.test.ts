@@ -120,6 +120,18 @@ describe("a namespace that evicts nothing is restored whole", () => {
     expect([await keysOf(target, "ledger"), await keysOf(target, "pages")]).toEqual([ALL, ["kept"]]);
   });
 
+  test("by a pattern of either cluster, unless another rule wins", async () => {
+    const rules = { HALO_NAMESPACES: '{"t-*": {"evict": false}, "t-free": {}}' };
+    for (const [ofSource, ofTarget] of [
+      [rules, {}],
+      [{}, rules],
+    ]) {
+      const [source, target] = [await filled(["t-1", "t-free"], ofSource), deploy(ofTarget)];
+      await importEach(target, await source.operator.export());
+      expect([await keysOf(target, "t-1"), await keysOf(target, "t-free")]).toEqual([ALL, ["kept"]]);
+    }
+  });
+
   test("from its own export, which names no other namespace", async () => {
     const [source, target] = [await filled(["ledger"], LEDGER), deploy()];
     await runCli(source, ["export", file, "-n", "ledger"]);

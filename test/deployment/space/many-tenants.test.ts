@@ -81,6 +81,9 @@ test("both cures that the refusal of a new tenant names work", () =>
   withTenants(async ({ deployment, halo }) => {
     await expect(halo.namespace("new").set("k", 1)).rejects.toThrow(/a prefix of the key, or list this namespace/);
     await halo.set("new:k", 1);
+    // A pattern takes nothing from the reserve.
+    deployment.deploy({ HALO_NAMESPACES: '{"new*": {}, "*": {}}' });
+    await expect(halo.namespace("new").set("k", 1)).rejects.toMatchObject({ slug: "table-full" });
     deployment.deploy({ HALO_NAMESPACES: '{"new": {}}' });
     await halo.namespace("new").set("k", 1);
   }));

@@ -4,7 +4,7 @@
 import * as z from "zod/mini";
 import { ALL_NAMESPACES } from "../../../common/keys/keyspace.ts";
 import { validate } from "../../../common/validate.ts";
-import type { Namespaces } from "../../../settings/namespace-settings.ts";
+import { type Namespaces, prefixOfPattern, ruleOf } from "../../../settings/namespace-settings.ts";
 import type { ExportHeader } from "./format.ts";
 
 export type EvictRules = NonNullable<ExportHeader["evict"]>;
@@ -14,8 +14,16 @@ const rulesSchema = z.lazy(() => z.record(z.string(), z.object({ evict: z.option
 
 /** Returns the rules for an export of `scope`. The reader of one namespace must not learn of the others. */
 export function evictRulesOf(namespaces: Namespaces, scope: string = ALL_NAMESPACES): EvictRules {
-  const inScope = [...namespaces].filter(([name]) => scope === ALL_NAMESPACES || name === scope);
-  return Object.fromEntries(inScope.flatMap(([name, { evict }]) => (evict === undefined ? [] : [[name, evict]])));
+  if (scope !== ALL_NAMESPACES) {
+    const evict = ruleOf(namespaces, scope)?.evict;
+    return evict === undefined ? {} : { [scope]: evict };
+  }
+  const rules = [...namespaces].map(([name, { evict }]) => [name, evict ?? null] as const);
+  const prefixes = rules.flatMap(([name, evict]) => (evict === null ? [] : (prefixOfPattern(name) ?? [])));
+  // A rule without `evict` matters if it wins over a pattern that has one.
+  return Object.fromEntries(
+    rules.filter(([name, evict]) => evict !== null || prefixes.some((prefix) => name.startsWith(prefix))),
+  );
 }
 
 /**
@@ -33,5 +41,5 @@ export function evictRulesIn(settings: ExportHeader["settings"]): EvictRules | u
 }
 
 export function namespacesWith(rules: EvictRules): Namespaces {
-  return new Map(Object.entries(rules).map(([name, evict]) => [name, { evict }]));
+  return new Map(Object.entries(rules).map(([name, evict]) => [name, { evict: evict ?? undefined }]));
 }

@@ -1,0 +1,28 @@
+// Pure. Remembers whose counters have changed since a reader last asked. A leader checks its limits in every turn, and
+// would otherwise visit thousands of namespaces for one write. This is not part of the replicated state.
+
+import { NAMESPACES_MAX } from "../../../common/keys/limits.ts";
+
+const NO_NAMES: ReadonlySet<string> = new Set();
+
+export class ChangedNamespaces {
+  /** Undefined: any namespace may have changed. */
+  #names: Set<string> | undefined;
+
+  note(namespace: string): void {
+    this.#names?.add(namespace);
+    // A follower never asks, while namespaces come and go.
+    if ((this.#names?.size ?? 0) > NAMESPACES_MAX) this.#names = undefined;
+  }
+
+  /**
+   * Returns the namespaces that have changed since the last call, including those that are now empty. Returns undefined in
+   * the first call and after too many changes. The reader must then forget what it knows, and visit all namespaces.
+   */
+  take(): ReadonlySet<string> | undefined {
+    const names = this.#names;
+    if (names?.size === 0) return NO_NAMES;
+    this.#names = new Set();
+    return names;
+  }
+}
