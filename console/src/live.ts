@@ -9,6 +9,7 @@ import { ApiError, adminChanges, call, callJson, linkedHome, messageOf, token } 
 import { type Sample, sampleBetween } from "./rates.ts";
 import { SAMPLE_EVENT, type SampleReport } from "./sample-report.ts";
 import { confirmed, isFailing } from "./second-read.ts";
+import { isOutdated } from "./view-order.ts";
 
 const INTERVAL_MS = 1_000;
 /**
@@ -209,6 +210,7 @@ async function take({ event, data }: EventSourceMessage, ended: AbortSignal): Pr
     changes.value = [JSON.parse(data) as ClusterChange, ...changes.value].slice(0, CHANGES_MAX);
   } else if (event === "cluster") {
     const first = JSON.parse(data) as ClusterView;
+    if (isOutdated(first, view.value)) return;
     const read = () => {
       // The cluster has just answered. Otherwise the page would turn stale while it waits for an election.
       if (!ended.aborted) seenMs.value = Date.now();
@@ -218,6 +220,7 @@ async function take({ event, data }: EventSourceMessage, ended: AbortSignal): Pr
     const next = isFailing(view.value) ? first : await confirmed(first, read);
     if (ended.aborted) return;
     takeSample(first);
+    if (isOutdated(next, view.value)) return;
     // Only the stream's views have the plan's interval.
     takeView(first.planIntervalMs === undefined ? next : { ...next, planIntervalMs: first.planIntervalMs });
   } else if (event === SAMPLE_EVENT) {
@@ -256,7 +259,9 @@ async function readSlots(): Promise<void> {
     const read = await callJson<SlotsView>("/admin/v1/slots");
     // Drops the result if the user has selected another home meanwhile. That home may have the same epoch, so the page
     // would keep showing the wrong slots.
-    if (home === linkedHome.peek()) slots.value = read;
+    if (home !== linkedHome.peek()) return;
+    // An isolate that cannot reach the Directory answers from its own topology, which may be older than the view's.
+    if (slots.peek() === undefined || read.epoch >= (view.peek()?.epoch ?? 0)) slots.value = read;
   } catch {
     // The next view starts another attempt.
   } finally {

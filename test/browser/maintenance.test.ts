@@ -19,6 +19,7 @@ function scopedToken(id: string, scopes: readonly string[]) {
 const watcher = scopedToken("watcher", ["observe"]);
 const reader = scopedToken("reader", ["observe", "read"]);
 const editor = scopedToken("editor", ["observe", "read", "write"]);
+const operator = scopedToken("operator", ["admin"]);
 const writer = scopedToken("writer", ["read", "write"]);
 
 let browser: Browser;
@@ -26,7 +27,7 @@ let cluster: TemporaryCluster;
 let opened: ConsolePage;
 
 beforeAll(async () => {
-  const tokens = JSON.stringify([watcher, reader, editor, writer].map(({ entry }) => entry));
+  const tokens = JSON.stringify([watcher, reader, editor, operator, writer].map(({ entry }) => entry));
   [browser, cluster] = await Promise.all([launchChromium(), startCluster({ vars: { HALO_TOKENS: tokens } })]);
   for (let at = 0; at < 30; at++) await put(`city/${at}`, `value ${at}`);
 });
@@ -92,7 +93,30 @@ test("a token that can write is not called read only", async () => {
   expect(await opened.page.getByTestId("read-only").textContent()).toMatch(/^Limited access: token:editor has/);
 });
 
+test("a token with only the scope admin is told which scopes the keys need, and the root token is not", async () => {
+  opened = await openConsole(browser, cluster);
+  const { page } = opened;
+  const note = await page.locator("#token-note").textContent();
+  await signIn(page, operator.token);
+  await showView(page, "Keys");
+  expect(await page.getByTestId("read-only").allTextContents()).toEqual([
+    "Limited access: token:operator has the scopes admin. It needs read to list and view keys, write to edit keys, and purge to purge.",
+  ]);
+  expect(note).toContain("it also needs read, write or purge");
+  await page.getByRole("button", { name: "Sign out" }).click();
+  await signIn(page, cluster.token);
+  await page.getByRole("button", { name: "city/0", exact: true }).waitFor();
+  expect(await page.getByTestId("read-only").count()).toBe(0);
+});
+
 describe("somebody who may only look", () => {
+  test("is told which scope lists keys, and not to search", async () => {
+    opened = await openSignedIn(browser, { url: cluster.url, token: watcher.token });
+    await showView(opened.page, "Keys");
+    const list = opened.page.getByRole("region", { name: "Keys", exact: true });
+    expect(await list.locator(".empty").textContent()).toMatch(/sign in with a token that also has the read scope/);
+  });
+
   test("sees every view, and no button that changes anything can be pressed; each says why", async () => {
     opened = await openSignedIn(browser, { url: cluster.url, token: watcher.token });
     const { page } = opened;

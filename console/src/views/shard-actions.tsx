@@ -5,7 +5,7 @@ import { REGIONS } from "../../../routing/regions/region.ts";
 import type { ReplicaView, ShardView, TransferReply } from "../../../worker/admin/admin-schemas.ts";
 import { changeCluster } from "../api.ts";
 import { plural } from "../format.ts";
-import { view } from "../live.ts";
+import { slotsToMove, view } from "../live.ts";
 import { ChangeDialog } from "../parts/change-dialog.tsx";
 import { ConfirmAction } from "../parts/dialog.tsx";
 
@@ -29,6 +29,14 @@ export function ActionDialog({ chosen, onClose }: ActionProps & { readonly chose
     case "replace":
       return <Replace {...chosen} onClose={onClose} />;
   }
+}
+
+/** Says why no resize is possible now, or returns undefined. */
+export function resizeObstacle(): string | undefined {
+  const { shards = [], shardRange } = view.value ?? {};
+  if (shardRange?.min === shards.length && shardRange.max === shards.length)
+    return `HALO_SHARDS allows only ${plural(shards.length, "shard")}. To resize the cluster, edit it and deploy.`;
+  return slotsToMove.value > 0 ? "You can resize again once the slots have moved." : undefined;
 }
 
 function Resize({ onClose }: ActionProps) {
@@ -64,9 +72,20 @@ function Resize({ onClose }: ActionProps) {
   );
 }
 
+/**
+ * Says that the replica has left the cluster, or returns undefined. Requests name a replica by its number, which its
+ * successor takes over. So they would act on a replica that the dialog does not name.
+ */
+function goneReason({ name }: ReplicaView): string | undefined {
+  const isListed = view.value?.shards.some(({ replicas }) => replicas.some((one) => one.name === name));
+  return isListed ? undefined : `${name} is no longer part of the cluster.`;
+}
+
 function Replace({ shard, replica, onClose }: ActionProps & OfReplica) {
   const [region, setRegion] = useState(replica.region);
-  const change = { kind: "replace_replica", shard: shard.shard, replica: replica.replica, region };
+  const gone = goneReason(replica);
+  const change =
+    gone === undefined ? { kind: "replace_replica", shard: shard.shard, replica: replica.replica, region } : undefined;
   return (
     <ChangeDialog title={`Replace ${replica.name}`} action="Replace" isDangerous change={change} onClose={onClose}>
       <p>A new replica catches up with the leader and becomes a voter. The old replica then deletes its data.</p>
@@ -80,12 +99,17 @@ function Replace({ shard, replica, onClose }: ActionProps & OfReplica) {
           ))}
         </select>
       </label>
+      <p class="note" role="status">
+        {gone}
+      </p>
     </ChangeDialog>
   );
 }
 
 function Transfer({ shard, replica, onClose }: ActionProps & OfReplica) {
   const work = async () => {
+    const gone = goneReason(replica);
+    if (gone !== undefined) throw new Error(gone);
     const path = `/admin/v1/shards/${shard.shard}/transfer`;
     const body = { to: replica.replica };
     const { leader, term } = await changeCluster<TransferReply>(path, body);

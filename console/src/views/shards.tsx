@@ -12,12 +12,13 @@ import { CountsNote } from "../parts/counts-note.tsx";
 import { Moves } from "../parts/moves.tsx";
 import { Panel, Table } from "../parts/panel.tsx";
 import { ScopedButton } from "../parts/scoped-button.tsx";
-import { type Action, ActionDialog } from "./shard-actions.tsx";
+import { type Action, ActionDialog, resizeObstacle } from "./shard-actions.tsx";
 
 export function ShardsView() {
   const [action, setAction] = useState<Action | undefined>(undefined);
   const { shards = [] } = view.value ?? {};
   const isMoving = slotsToMove.value > 0;
+  const obstacle = resizeObstacle();
   return (
     <>
       <div class="toolbar">
@@ -27,8 +28,15 @@ export function ShardsView() {
             shards.reduce((sum, { replicas }) => sum + replicas.length, 0),
             "replica",
           )}
+          {obstacle !== undefined && `. ${obstacle}`}
         </p>
-        <ScopedButton needs="admin" class="primary" disabled={isMoving} onClick={() => setAction({ kind: "resize" })}>
+        <ScopedButton
+          needs="admin"
+          class="primary"
+          disabled={obstacle !== undefined}
+          title={obstacle}
+          onClick={() => setAction({ kind: "resize" })}
+        >
           Resize
         </ScopedButton>
       </div>

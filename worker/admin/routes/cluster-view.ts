@@ -73,9 +73,12 @@ export async function readClusterView(deps: EdgeDeps, examined?: Examined): Prom
  * own, which may list no moves.
  */
 export async function readTopology({ admin, topology, timers }: EdgeDeps): Promise<TopologyView> {
+  // Compares with the epoch from before the read. During a resize, the edge may learn a newer one meanwhile, and its
+  // topology without moves would make the resize look finished.
+  const { epoch } = topology.view;
   const document = await inTime(admin.read(), STATUS_DEADLINE_MS, timers);
   topology.maybeInstall(document);
-  return document === undefined || document.epoch < topology.view.epoch ? topology.view : new TopologyView(document);
+  return document === undefined || document.epoch < epoch ? topology.view : new TopologyView(document);
 }
 
 /** The field of that name in the views. The figures of an earlier release may always include dead rows. */

@@ -49,7 +49,9 @@ export const topologyRoutes = [
     async handler(c) {
       const { deps } = c.var;
       const topology = await inTime(deps.admin.read(), DIRECTORY_MS_MAX, deps.timers);
-      return topology === undefined ? noDirectory() : jsonReply({ topology, progress: progressOf(topology) }, {});
+      return topology === undefined
+        ? noDirectory("try again")
+        : jsonReply({ topology, progress: progressOf(topology) }, {});
     },
   }),
   route({
@@ -94,7 +96,7 @@ async function dryRun(deps: EdgeDeps, change: TopologyChange, epoch: number): Pr
   const outside = rangeProblem(deps, change);
   if (outside !== undefined) return problemReply(problem("invalid-change", outside));
   const current = await inTime(admin.read(), DIRECTORY_MS_MAX, timers);
-  if (current === undefined) return noDirectory();
+  if (current === undefined) return noDirectory("nothing was changed");
   if (current.epoch !== epoch) return epochConflict(current);
   const changed = changedTopology(current, change, settings.HALO_JURISDICTION);
   if (!changed.ok) return problemReply(problem(SLUGS[changed.code], changed.problem));
@@ -114,7 +116,7 @@ export async function published(
   const { topology: holder } = deps;
   switch (reply?.status) {
     case undefined:
-      return noDirectory();
+      return noDirectory("a change may have been published all the same: read the topology");
     case "epoch_conflict":
       return epochConflict(reply.current);
     case "refused":
@@ -150,9 +152,8 @@ function outcomeOf(reply: ChangeReply | undefined): string {
   return reply.status.replaceAll("_", "-");
 }
 
-function noDirectory(): Response {
-  const detail = "the Directory cannot be reached; a change may have been published all the same: read the topology";
-  return problemReply(problem("unavailable", detail));
+function noDirectory(consequence: string): Response {
+  return problemReply(problem("unavailable", `the Directory cannot be reached; ${consequence}`));
 }
 
 function epochConflict({ epoch }: Topology): Response {

@@ -1,6 +1,7 @@
 // The administrative routes: what an operator is shown, what a change answers, and what is refused and changes nothing.
 
 import { describe, expect, test } from "vitest";
+import { edgeTopologyOf } from "../../../../routing/topology/edge-topology.ts";
 import { withLists } from "../../../../routing/topology/slot-moves.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
 import { connectionLost } from "../fake-world.ts";
@@ -30,6 +31,19 @@ describe("GET", () => {
     expect(await (await call("GET", PATH)).json()).toMatchObject({
       progress: { pending: [], cancelled: [{ from: 0, to: 1, epoch: 1, slots: 512 }] },
     });
+  });
+});
+
+test("race: the moves stay visible if the edge learns a newer epoch while it reads the Directory", async () => {
+  const { call, post, admin, topology } = edge();
+  await post(ADD);
+  admin.read = async () => {
+    expect(topology.maybeInstall(edgeTopologyOf({ ...admin.current, epoch: 2 }))).toBe(true);
+    return admin.current;
+  };
+  expect(await (await call("GET", "/admin/v1/cluster")).json()).toMatchObject({
+    epoch: 1,
+    moves: { pending: [{ slots: 512 }] },
   });
 });
 
@@ -122,8 +136,13 @@ describe("a change is refused, and nothing changes:", () => {
   test("because the Directory cannot be reached", async () => {
     const { call, post, admin } = edge();
     admin.isReachable = false;
-    for (const reply of [await call("GET", PATH), await post(ADD), await post(ADD, "?dry_run=true")]) {
-      expect(await problemOf(reply)).toMatchObject({ status: 503, type: "/problems/unavailable" });
+    for (const [reply, consequence] of [
+      [await call("GET", PATH), "try again"],
+      [await post(ADD), "a change may have been published all the same: read the topology"],
+      [await post(ADD, "?dry_run=true"), "nothing was changed"],
+    ] as const) {
+      const detail = `the Directory cannot be reached; ${consequence}`;
+      expect(await problemOf(reply)).toMatchObject({ status: 503, type: "/problems/unavailable", detail });
       expect(reply.headers.get("Retry-After")).toBe("1");
     }
   });
