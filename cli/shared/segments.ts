@@ -19,6 +19,7 @@ import {
   sealedSegment,
 } from "../../worker/admin/backup/segment-lines.ts";
 import { excessOfJson } from "../../worker/http/json-shape.ts";
+import type { KeyScope } from "./key-scope.ts";
 
 export interface Segment {
   /** All lines with their newlines, from the header to the `end` line. */
@@ -33,6 +34,8 @@ export interface Segment {
   readonly home: Home | undefined;
   /** The namespace that was exported. Undefined: all namespaces. */
   readonly namespace: string | undefined;
+  /** The prefix of the keys that were exported. Absent: all keys. */
+  readonly prefix?: string | undefined;
   /** The settings of that cluster, unchecked. Absent: the segment has none. */
   readonly settings?: unknown;
   /** Whether the header has the `evict` rules of that cluster. A header before version 3 lacks them. */
@@ -79,7 +82,7 @@ export function positionAfter(homes: readonly Home[] = [], last?: Segment): Posi
 }
 
 /** What an export covers. */
-export interface Scope extends Pick<Segment, "home" | "namespace"> {
+export interface Scope extends Pick<Segment, "home" | "namespace" | "prefix"> {
   /** The homes that a file of several homes lists. */
   readonly homes: readonly Home[] | undefined;
 }
@@ -96,7 +99,8 @@ export async function readScope(chunks: AsyncIterable<Uint8Array>): Promise<Scop
       const text = typeof line === "string" ? undefined : fileText(line);
       if (text?.trim() === "") continue;
       const fields = fieldsOf(text ?? "");
-      if (fields.halo === "export") return { homes, home: fields.home, namespace: fields.namespace ?? undefined };
+      const { home, namespace, prefix } = fields;
+      if (fields.halo === "export") return { homes, home, namespace: namespace ?? undefined, prefix };
       if (fields.halo !== "backup" || !Array.isArray(fields.homes)) break;
       homes = fields.homes.filter(isHome);
     }
@@ -112,9 +116,11 @@ export function sourceOf({
   cluster,
   deployment,
   namespace,
-}: Pick<Segment, "cluster" | "deployment" | "namespace">): string {
+  prefix,
+}: Pick<Segment, "cluster" | "deployment" | "namespace" | "prefix">): string {
+  const keys = prefix === undefined ? "" : `the prefix ${JSON.stringify(prefix)} of `;
   const scope = namespace === undefined ? "all namespaces" : `the namespace ${namespace || '""'}`;
-  return `${scope} of the cluster ${mainClusterOf(cluster)}${deployment ? ` (deployment ${deployment})` : ""}`;
+  return `${keys}${scope} of the cluster ${mainClusterOf(cluster)}${deployment ? ` (deployment ${deployment})` : ""}`;
 }
 
 /**
@@ -143,23 +149,29 @@ export interface Selection {
 }
 
 /**
- * Selects the entries and parts of one namespace, or of all namespaces if `namespace` is undefined. A header without
- * `evict` rules gets those in `evict`.
+ * Selects the entries and parts of the keys in `scope`. A part has the key of its entry, so a large value is selected
+ * whole. A header without `evict` rules gets those in `evict`.
  */
-export function select(segment: Segment, namespace: string | undefined, evict?: EvictRules): Selection {
+export function select(segment: Segment, scope: KeyScope, evict?: EvictRules): Selection {
   const { lines, entries } = segment;
   const addsRules = evict !== undefined && !segment.hasEvictRules;
-  if (namespace === undefined && !addsRules)
+  if (scope.namespace === undefined && !addsRules)
     return { entries, isEmpty: lines.length === 2, body: async () => Buffer.concat(lines) };
   const [saved = "", ...texts] = lines.map((line) => fileText(line.subarray(0, -1)) ?? "");
   const header = addsRules ? JSON.stringify({ ...fieldsOf(saved), evict }) : saved;
   const { sha256: _, ...end } = fieldsOf(texts.pop() ?? "");
-  const kept = texts
-    .map((text) => ({ ...fieldsOf(text), text }))
-    .filter((line) => namespace === undefined || line.namespace === namespace);
+  const kept = texts.flatMap((text) => {
+    const fields = fieldsOf(text);
+    return isSelected(fields, scope) ? [{ type: fields.type, text }] : [];
+  });
   const count = kept.filter(({ type }) => type === "entry").length;
   const body = () => sealedSegment([header, ...kept.map(({ text }) => text)], { ...end, entries: count });
   return { entries: count, isEmpty: kept.length === 0, body };
+}
+
+function isSelected(line: Fields, { namespace, prefix }: KeyScope): boolean {
+  if (namespace !== undefined && line.namespace !== namespace) return false;
+  return prefix === undefined || (typeof line.key === "string" && line.key.startsWith(prefix));
 }
 
 /** Reads one file, once. */
@@ -278,7 +290,7 @@ export class SegmentReader {
     const next = complete === true ? undefined : cursor;
     const [lines, namespace] = [this.#lines, this.#header?.namespace ?? undefined];
     const source = { cluster, deployment, home, namespace, settings, hasEvictRules: this.#header?.evict !== undefined };
-    this.last = { ...source, lines, startedMs, entries, begins, next, stopped };
+    this.last = { ...source, prefix: this.#header?.prefix, lines, startedMs, entries, begins, next, stopped };
     this.#lines = [];
     this.#header = undefined;
     return this.last;
@@ -295,6 +307,8 @@ interface Fields {
   readonly deployment?: string;
   readonly home?: Home;
   readonly namespace?: string | null;
+  readonly prefix?: string;
+  readonly key?: unknown;
   readonly homes?: unknown;
   readonly settings?: unknown;
   readonly evict?: unknown;

@@ -9,10 +9,12 @@ import { chunksOf, startOf } from "../files/input.ts";
 import { ifMissing, OWNER_ONLY, PartialFile } from "../files/partial-file.ts";
 import { readHomes } from "../homes.ts";
 import type { Session } from "../session.ts";
+import { isSameScope, type KeyScope } from "../shared/key-scope.ts";
 import { FILE_STARTS, positionAfter, type Segment, SegmentReader, sourceOf } from "../shared/segments.ts";
 import { refuseOtherScope } from "./export-scope.ts";
 
 export interface FileOptions {
+  readonly scope: KeyScope;
   readonly resume?: boolean;
   readonly force?: boolean;
 }
@@ -49,7 +51,7 @@ export async function openExportFile(session: Session, file: string, options: Fi
   const found = await lstat(name).catch(ifMissing);
   const resumes = options.resume === true && found !== undefined;
   if (resumes && !(found.isFile() && (await startsLikeExport(name)))) throw notResumable(name);
-  const resumed = resumes ? await reopen(session, name) : undefined;
+  const resumed = resumes ? await reopen(session, name, options.scope) : undefined;
   if (options.force !== true) {
     if (!resumes && (found?.size ?? 0) > 0)
       throw new CliError(EXIT.conflict, `${name} exists: pass --resume to continue it, or --force to start again`);
@@ -60,7 +62,7 @@ export async function openExportFile(session: Session, file: string, options: Fi
       throw new CliError(EXIT.conflict, `${file} exists${remark}: pass --force to replace it`);
     }
   }
-  await refuseOtherScope(session, file);
+  await refuseOtherScope(session, file, options.scope);
   if (resumed !== undefined) return resumed;
   const state = await newExport(session);
   if (found !== undefined) await rm(name, { force: true });
@@ -70,7 +72,7 @@ export async function openExportFile(session: Session, file: string, options: Fi
 }
 
 /** Reopens a partial export after its last valid segment. Returns undefined if even the first segment is incomplete. */
-async function reopen(session: Session, name: string): Promise<ExportFile | undefined> {
+async function reopen(session: Session, name: string, scope: KeyScope): Promise<ExportFile | undefined> {
   const partial = await PartialFile.reopen(name);
   session.defer(() => partial.handle.close());
   const reader = new SegmentReader();
@@ -97,8 +99,8 @@ async function reopen(session: Session, name: string): Promise<ExportFile | unde
     const advice = home === undefined ? "remove --home" : `pass --home ${home}`;
     throw usageError(`${name} is an export of ${homes.join(", ") || "the main home"}: ${advice} to continue it`);
   }
-  if (session.options.namespace !== first.namespace)
-    throw usageError(`${name} is an export of ${sourceOf(first)}: continue it with the same --namespace`);
+  if (!isSameScope(first, scope))
+    throw usageError(`${name} is an export of ${sourceOf(first)}: continue it with the same --namespace and --prefix`);
   session.out.note(`continuing the export that began at ${new Date(first.startedMs).toISOString()}`);
   return { partial, state: { ...kept, homes, source: sourceOf(first) } };
 }

@@ -1,4 +1,4 @@
-// Keeps an export from replacing one of other namespaces or homes. A scheduled `export --force` with a wrong option
+// Keeps an export from replacing one of other keys or homes. A scheduled `export --force` with a wrong option
 // would otherwise destroy the only backup of that data.
 
 import { createReadStream } from "node:fs";
@@ -7,8 +7,9 @@ import { CliError, EXIT } from "../exit.ts";
 import { startOf } from "../files/input.ts";
 import { ifMissing } from "../files/partial-file.ts";
 import { readHomes } from "../homes.ts";
-import { namespaceText } from "../scope.ts";
+import { scopeText } from "../scope.ts";
 import type { Session } from "../session.ts";
+import { isSameScope, type KeyScope } from "../shared/key-scope.ts";
 import { readScope, type Scope } from "../shared/segments.ts";
 
 /** How an export in Wrangler's format begins if it has a key. */
@@ -20,15 +21,13 @@ export function scopeOfFile(file: string): Promise<Scope | undefined> {
 }
 
 /** Throws if `file` is an export of another scope than the command selects. */
-export async function refuseOtherScope(session: Session, file: string): Promise<void> {
-  const { namespace } = session.options;
+export async function refuseOtherScope(session: Session, file: string, scope: KeyScope): Promise<void> {
   // In Wrangler's format, --namespace selects the namespace of a KV binding, which is another one.
   if (BULK_START.test((await startOf(file).catch(ifMissing)) ?? ""))
-    throw otherScope(file, "KV data in Wrangler's format", `${namespaceText(namespace)} in Halo's`);
+    throw otherScope(file, "KV data in Wrangler's format", `${scopeText(scope)} in Halo's`);
   const existing = await scopeOfFile(file);
   if (existing === undefined) return;
-  if (existing.namespace !== namespace)
-    throw otherScope(file, namespaceText(existing.namespace), namespaceText(namespace));
+  if (!isSameScope(existing, scope)) throw otherScope(file, scopeText(existing), scopeText(scope));
   const deployed = (await readHomes(session)).map(({ home }) => home);
   const before = existing.homes ?? (existing.home === undefined ? deployed.slice(0, 1) : [existing.home]);
   const now: readonly Home[] = session.home === undefined ? deployed : [session.home];

@@ -4,11 +4,13 @@
 import { existsSync } from "node:fs";
 import { onAbort, sleep } from "../../client/requests/retry.ts";
 import { HaloInvalidRequestError, HaloUnauthorizedError } from "../../client/wire/errors.ts";
+import { DEFAULT_NAMESPACE } from "../../common/keys/keyspace.ts";
 import { CliError, EXIT, unlessAborted, usageError } from "../exit.ts";
 import { isStream, outputName, reportOutput, writeOutput } from "../files/output.ts";
 import { linkTargetOf, type Write } from "../files/partial-file.ts";
-import { namespaceText } from "../scope.ts";
+import { scopeText } from "../scope.ts";
 import type { Session } from "../session.ts";
+import type { KeyScope } from "../shared/key-scope.ts";
 import {
   homesLine,
   type Position,
@@ -23,7 +25,9 @@ import { plural } from "../terminal/units.ts";
 import { type ExportState, type FileOptions, newExport, openExportFile } from "./export-file.ts";
 import { exportBulk } from "./wrangler-bulk.ts";
 
-export interface ExportOptions extends FileOptions {
+export interface ExportOptions extends Omit<FileOptions, "scope"> {
+  /** Exports only the keys with this prefix. Without --namespace, they are those of the default namespace. */
+  readonly prefix?: string;
   readonly format?: "halo" | "wrangler";
 }
 
@@ -36,31 +40,31 @@ const OTHER_SOURCE = "select the same cluster; after a recovery, start again wit
 
 export async function exportTo(session: Session, file: string, options: ExportOptions): Promise<void> {
   if (options.format === "wrangler") return await exportBulk(session, file, options);
-  const { homes, entries, bytes, segments } = await ((await isStream(file)) ? toStream : toFile)(
-    session,
-    file,
-    options,
-  );
+  const { prefix } = options;
+  const namespace = session.options.namespace ?? (prefix === undefined ? undefined : DEFAULT_NAMESPACE);
+  const scope = { namespace, prefix };
+  const write = (await isStream(file)) ? toStream : toFile;
+  const { homes, entries, bytes, segments } = await write(session, file, { ...options, scope });
   const out = reportOutput(session, file);
   const of = homes.length === 0 ? "" : ` of ${homes.join(", ")}`;
-  const { namespace } = session.options;
   if (out.isJson)
     return out.json({
       file,
       namespace: namespace ?? null,
+      prefix,
       entries,
       bytes,
       segments,
       homes: of === "" ? undefined : homes,
     });
   const written = `${plural(entries, "entry", "entries")}${of} in ${printable(outputName(file))}`;
-  out.line(`${written}, from ${namespaceText(namespace)}, complete and verified`);
+  out.line(`${written}, from ${scopeText(scope)}, complete and verified`);
 }
 
-async function toStream(session: Session, file: string, { resume }: FileOptions): Promise<ExportState> {
+async function toStream(session: Session, file: string, { scope, resume }: FileOptions): Promise<ExportState> {
   if (resume === true) throw usageError(`${outputName(file)} is not a file, so it cannot be resumed: remove --resume`);
   const state = await newExport(session);
-  await writeOutput(session, file, (write) => copySegments(session, state, write)).catch((error) => {
+  await writeOutput(session, file, (write) => copySegments(session, scope, state, write)).catch((error) => {
     throw withAdvice(session, error, "the export is incomplete");
   });
   return state;
@@ -72,7 +76,7 @@ async function toFile(session: Session, file: string, options: FileOptions): Pro
   const { partial, state } = await openExportFile(session, target, options);
   const keptBytes = state.bytes;
   try {
-    await copySegments(session, state, async (content) => {
+    await copySegments(session, options.scope, state, async (content) => {
       // Truncates a resumed file only at the first write, when a segment has shown that the cluster is the right one.
       if (state.bytes === keptBytes) await partial.truncate(keptBytes);
       await partial.append(content);
@@ -98,13 +102,13 @@ function withAdvice({ signal }: Session, error: unknown, advice: string): unknow
 }
 
 /** Writes all segments that are missing, and advances `state` after each. */
-async function copySegments(session: Session, state: ExportState, write: Write): Promise<void> {
+async function copySegments(session: Session, scope: KeyScope, state: ExportState, write: Write): Promise<void> {
   const progress = new Progress(session.out, "entries");
   try {
     for (let restarts = 0; ; ) {
       const position = positionAfter(state.homes, state.last);
       if (position === undefined) return;
-      const segment = await nextSegment(session, position, progress);
+      const segment = await nextSegment(session, scope, position, progress);
       state.source ??= sourceOf(segment);
       if (sourceOf(segment) !== state.source)
         throw usageError(
@@ -130,9 +134,14 @@ async function copySegments(session: Session, state: ExportState, write: Write):
   }
 }
 
-async function nextSegment(session: Session, position: Position, progress: Progress): Promise<Segment> {
+async function nextSegment(
+  session: Session,
+  scope: KeyScope,
+  position: Position,
+  progress: Progress,
+): Promise<Segment> {
   for (let attempt = 1; ; attempt++) {
-    const found = await requestSegment(session, position);
+    const found = await requestSegment(session, scope, position);
     if (typeof found !== "string") return found;
     const reason = position.home === undefined ? found : `home ${position.home}: ${found}`;
     if (attempt === ATTEMPTS_MAX) throw new CliError(EXIT.unavailable, reason);
@@ -142,11 +151,16 @@ async function nextSegment(session: Session, position: Position, progress: Progr
 }
 
 /** Returns the segment, or why this attempt failed. Throws errors that would occur again at the next attempt. */
-async function requestSegment(session: Session, { home, cursor }: Position): Promise<Segment | string> {
-  const { signal, options } = session;
+async function requestSegment(
+  session: Session,
+  { namespace, prefix }: KeyScope,
+  { home, cursor }: Position,
+): Promise<Segment | string> {
+  const { signal } = session;
   const admin = await session.admin(home);
   const query = new URLSearchParams();
-  if (options.namespace !== undefined) query.set("namespace", options.namespace);
+  if (namespace !== undefined) query.set("namespace", namespace);
+  if (prefix !== undefined) query.set("prefix", prefix);
   if (cursor !== null) query.set("cursor", cursor);
   // Gives each request its own signal. A streamed call never removes its listener, so the session's signal would
   // collect one for each segment.

@@ -7,6 +7,7 @@ import { errorOfReply, type HaloError, HaloNetworkError } from "../../client/wir
 import { parseBody } from "../../client/wire/json.ts";
 import { type HaloResponse, readBytes } from "../../client/wire/transport.ts";
 import { withoutUnchanged } from "../../common/http/problem.ts";
+import { DEFAULT_NAMESPACE } from "../../common/keys/keyspace.ts";
 import { isKVNamespace, KV_MIGRATION_NAMESPACE } from "../../common/keys/kv-namespace.ts";
 import { type Home, homeOfCluster } from "../../routing/regions/homes.ts";
 import { type ImportMode, type ImportReply, importReplySchema } from "../../worker/admin/admin-schemas.ts";
@@ -19,8 +20,9 @@ import { loadEnvFiles } from "../project/env-files.ts";
 import { selectedEnvironment } from "../project/environments.ts";
 import { refuseViteEnvironment } from "../project/vite-environment.ts";
 import { deploymentAdvice } from "../project/wrangler.ts";
-import { inNamespace } from "../scope.ts";
+import { inScope, scopeText } from "../scope.ts";
 import type { Session } from "../session.ts";
+import type { KeyScope } from "../shared/key-scope.ts";
 import { positionAfter, type Segment, SegmentReader, select } from "../shared/segments.ts";
 import { printable } from "../terminal/escape.ts";
 import { Progress } from "../terminal/progress.ts";
@@ -31,6 +33,11 @@ import { importBulk, isBulkFile } from "./wrangler-bulk.ts";
 
 export interface ImportOptions {
   readonly mode: ImportMode;
+  /**
+   * Imports only the keys with this prefix. Without --namespace, they are those of the file's only namespace, or else of
+   * the default one.
+   */
+  readonly prefix?: string;
   /** Whether to restore evictable values too. Default: false. */
   readonly includeEvictable?: boolean;
   /**
@@ -63,9 +70,10 @@ const KEYS_REMEMBERED =
   "a restore undoes no idempotency key: to replay a later write, give it a new one (docs/operate/restore.md#replay-later-writes)";
 const EARLIER_RELEASE = "the cluster runs an earlier release, which always restores evictable values";
 
-/** What the check of a file has found. The counts cover only the selected home and namespace. */
+/** What the check of a file has found. The counts cover only the selected home and keys. */
 interface Contents {
   readonly first: Segment;
+  readonly selected: KeyScope;
   /** The homes that a file of several homes lists. */
   readonly homes: readonly Home[] | undefined;
   /** The name of the exported main home, if the file has one. */
@@ -84,36 +92,59 @@ export async function importFrom(session: Session, file: string, options: Import
   const { skip = 0, settings } = options;
   const input = await openInput(session, file);
   if (await isBulkFile(input)) return await importBulk(session, input, options);
-  const contents = await checkFile(session, input);
-  const { first, segments, entries } = contents;
+  const contents = await checkFile(session, input, options.prefix);
+  const { first, selected, segments, entries } = contents;
   const exported = supportedSettings(first.settings, (text) => out.note(text));
   if (settings !== undefined) return await importSettings(session, exported, settings, options.env);
   const route = await routeOf(session, inputName(file), contents);
-  const { namespace } = session.options;
-  if (namespace !== undefined && namespace !== first.namespace && entries === 0)
-    throw usageError(`${inputName(file)} has no entry of the namespace "${namespace}"; nothing was sent`);
+  if (entries === 0) refuseEmptySelection(inputName(file), contents);
   if (skip > segments) throw usageError(`--skip is ${skip}: expected at most ${segments}, the number of segments`);
   const otherSettings = await differingSettings(session, exported);
   if (otherSettings.length > 0) {
     out.note(`the export has different values for ${otherSettings.join(", ")}: --settings <file> imports them`);
   }
   if (contents.hasMigration) out.note(MIGRATION_LEFT_OUT);
-  const plan = { ...options, route, total: entries, evict: evictRulesIn(exported) };
+  const plan = { ...options, selected, route, total: entries, evict: evictRulesIn(exported) };
   const { sum, keysByHome, isEarlierRelease } = await sendFile(session, input, plan);
   if (isEarlierRelease) out.note(`${EARLIER_RELEASE}: if the file has any, repeat the purges since the export`);
   if (sum.evictable > 0) out.note(EVICTABLE_LEFT_OUT);
   if (sum.stored > 0) out.note(KEYS_REMEMBERED);
-  for (const [home, keys] of keysByHome) await warnOfMissingKeys(session, home, keys);
-  if (out.isJson) return out.json({ file, namespace: namespace ?? first.namespace, segments, ...sum, otherSettings });
+  const restored = restoredScope(contents);
+  for (const [home, keys] of keysByHome) await warnOfMissingKeys(session, home, restored, keys);
+  if (out.isJson) return out.json({ file, ...restored, segments, ...sum, otherSettings });
   const counts = (["stored", "skipped", "expired"] as const).map((name) => `${formatCount(sum[name])} ${name}`);
   if (sum.evictable > 0) counts.push(`${formatCount(sum.evictable)} evictable left out`);
-  out.line(`${counts.join(", ")}${inNamespace(namespace ?? first.namespace)}`);
+  out.line(`${counts.join(", ")}${inScope(restored)}`);
 }
 
-async function checkFile(session: Session, input: Input): Promise<Contents> {
+/** Returns the keys that the options select in a file that begins with `first`. */
+function selectedScope({ options }: Session, prefix: string | undefined, first: Segment): KeyScope {
+  if (prefix === undefined) return { namespace: options.namespace };
+  return { namespace: options.namespace ?? first.namespace ?? DEFAULT_NAMESPACE, prefix };
+}
+
+/**
+ * Returns the keys that both the options and the file cover. If the file has a longer prefix than the selected one, a
+ * result with the selected prefix would claim keys that were not restored.
+ */
+function restoredScope({ selected, first }: Contents): KeyScope {
+  const isFileNarrower = (first.prefix?.length ?? 0) > (selected.prefix?.length ?? 0);
+  return { namespace: selected.namespace ?? first.namespace, prefix: isFileNarrower ? first.prefix : selected.prefix };
+}
+
+/** Throws if the options, and not the file, are the reason that there is no entry to import. They may be misspelt. */
+function refuseEmptySelection(file: string, { selected, first }: Contents): void {
+  const { namespace, prefix } = selected;
+  if (prefix !== undefined) {
+    const origin = `it is an export of ${scopeText(first)}`;
+    throw usageError(`${file} has no key in ${scopeText(selected)}: ${origin}; nothing was sent`);
+  }
+  if (namespace !== undefined && namespace !== first.namespace)
+    throw usageError(`${file} has no entry of the namespace "${namespace}"; nothing was sent`);
+}
+
+async function checkFile(session: Session, input: Input, prefix: string | undefined): Promise<Contents> {
   const reader = new SegmentReader();
-  const { namespace } = session.options;
-  const selectsKV = namespace === undefined || isKVNamespace(namespace);
   const found = { segments: 0, entries: 0, hasMigration: false };
   let first: Segment | undefined;
   let mainHome: Home | undefined;
@@ -122,11 +153,14 @@ async function checkFile(session: Session, input: Input): Promise<Contents> {
     if (homeOfCluster(segment.cluster) === undefined) mainHome = segment.home;
     if (!isOfSelectedHome(session, reader, segment)) continue;
     found.segments += 1;
-    found.entries += select(segment, namespace).entries;
-    found.hasMigration ||= selectsKV && select(segment, KV_MIGRATION_NAMESPACE).entries > 0;
+    const selected = selectedScope(session, prefix, first);
+    const selectsKV = selected.namespace === undefined || isKVNamespace(selected.namespace);
+    found.entries += select(segment, selected).entries;
+    found.hasMigration ||= selectsKV && select(segment, { namespace: KV_MIGRATION_NAMESPACE }).entries > 0;
   }
   const fault = faultOf(reader);
-  if (fault === undefined && first !== undefined) return { first, homes: reader.homes, mainHome, ...found };
+  if (fault === undefined && first !== undefined)
+    return { first, selected: selectedScope(session, prefix, first), homes: reader.homes, mainHome, ...found };
   throw new CliError(EXIT.failed, `malformed-import: ${inputName(input.file)}: ${fault}; nothing was sent`);
 }
 
@@ -139,6 +173,7 @@ function isOfSelectedHome({ home }: Session, { homes }: SegmentReader, segment: 
 }
 
 interface Plan extends ImportOptions {
+  readonly selected: KeyScope;
   readonly route: Route;
   readonly total: number;
   /** The rules in the file's settings, for the segments that have none of their own. */
@@ -148,7 +183,7 @@ interface Plan extends ImportOptions {
 async function sendFile(
   session: Session,
   input: Input,
-  { mode, includeEvictable = false, skip = 0, route, total, evict }: Plan,
+  { mode, includeEvictable = false, skip = 0, selected, route, total, evict }: Plan,
 ): Promise<{ sum: Counts; keysByHome: ReadonlyMap<Home | undefined, number>; isEarlierRelease: boolean }> {
   const reader = new SegmentReader();
   const progress = new Progress(session.out, "entries");
@@ -161,7 +196,7 @@ async function sendFile(
   try {
     for await (const segment of reader.segments(input.read())) {
       if (!isOfSelectedHome(session, reader, segment)) continue;
-      const { entries, isEmpty, body } = select(segment, session.options.namespace, evict);
+      const { entries, isEmpty, body } = select(segment, selected, evict);
       // Sends the first and the last segment even if they are empty. The first raises the shards' versions above the
       // exported ones, and the audit event of the last says that the import is complete.
       if (segments++ >= skip && (!isEmpty || segment.begins === null || segment.next === undefined)) {

@@ -2,8 +2,7 @@
 
 import * as z from "zod/mini";
 import { userKey } from "../../common/keys/keyspace.ts";
-import { KEY_BYTES_MAX, SCAN_LIMIT_MAX } from "../../common/keys/limits.ts";
-import { utf8Length } from "../../common/keys/utf8-length.ts";
+import { SCAN_LIMIT_MAX } from "../../common/keys/limits.ts";
 import type { ScanItem } from "../../durable/wire/protocol.ts";
 import { jsonListReply, jsonReply, orThrow, refusalReply } from "../router/replies.ts";
 import { route } from "../router/route.ts";
@@ -12,21 +11,11 @@ import { SHARD_PROBLEMS } from "../router/route-problems.ts";
 import { manyHeaders, readMany } from "./many.ts";
 import { type CursorScope, decodeCursor, encodeCursor } from "./schemas/cursor.ts";
 import { fieldsOfEntry } from "./schemas/results.ts";
-import { named, queryFlag, queryNumber } from "./schemas/schema-parts.ts";
+import { keyText, named, queryFlag, queryNumber } from "./schemas/schema-parts.ts";
 import { type ApiScanItem, scanReplySchema } from "./schemas/schemas.ts";
 
 const SCAN_LIMIT_DEFAULT = 100;
 
-const keyText = (description: string) =>
-  z.optional(
-    z.string().check(
-      z.refine(
-        (text) => text.isWellFormed() && utf8Length(text) <= KEY_BYTES_MAX,
-        `expected well-formed Unicode text of at most ${KEY_BYTES_MAX} bytes`,
-      ),
-      z.describe(description),
-    ),
-  );
 const range = {
   prefix: keyText("Only keys that start with this text."),
   start: keyText("The lowest key, inclusive."),

@@ -31,6 +31,13 @@ test.each([
   expect([stdout, received]).toEqual(["3 stored, 0 skipped, 0 expired\n", sent]);
 });
 
+test("an import selects a prefix from standard input", async () => {
+  const { stdout, received } = await shell("run export - | run import - --prefix 2 --json");
+  expect(JSON.parse(stdout)).toMatchObject({ namespace: "", prefix: "2" });
+  // Only one of the three values has arrived.
+  expect(Math.floor(received.bytes / 400_000)).toBe(1);
+});
+
 test("a pipe that is cut fails the export, and the import sends nothing", async () => {
   const { stdout, received } = await shell(`run export - | head -n 3 | run import -; echo "\${PIPESTATUS[*]}"`);
   expect([stdout, received.bytes]).toEqual(["1 0 1\n", 0]);

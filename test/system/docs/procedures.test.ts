@@ -43,7 +43,23 @@ test("a backup and its restore", () =>
     const moved = await reader.deploy(settings);
     await reader.run("Move a cluster");
     expect(await moved.halo.count()).toBe(KEYS);
+
+    await restoreOneTenant(reader);
   }));
+
+async function restoreOneTenant(reader: Reader): Promise<void> {
+  const cluster = await reader.deploy({});
+  const shop = cluster.halo.namespace("shop");
+  const keys = ["acme:1", "acme:2", "acme:3", "acme-labs:1", "acme-labs:2"];
+  await shop.setMany(keys.map((key) => [key, "old"] as const));
+  writeFileSync("backup.ndjson", await cluster.operator.export());
+  await shop.setMany(keys.map((key) => [key, "new"] as const));
+  await shop.purge({ keys: ["acme:3", "acme-labs:2"] });
+  await reader.run("Restore one tenant");
+  expect(await shop.getMany(keys)).toEqual(["old", "old", "old", "new", undefined]);
+  await reader.run("Undo the restore of a prefix");
+  expect(await shop.getMany(keys)).toEqual(["new", "new", undefined, "new", undefined]);
+}
 
 async function deployWithStandby(reader: Reader): Promise<Cluster> {
   const cluster = await reader.deploy({ HALO_STANDBY: "enam" });

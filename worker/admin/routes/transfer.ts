@@ -7,9 +7,11 @@ import {
   type ProblemSlug,
   parsed,
   problem,
+  refused,
   withoutUnchanged,
 } from "../../../common/http/problem.ts";
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE } from "../../../common/keys/keyspace.ts";
+import { backupPrefixProblem } from "../../../common/keys/purge-prefix.ts";
 import { NO_NAMESPACES } from "../../../settings/namespace-settings.ts";
 import { portableSettings } from "../../../settings/portable.ts";
 import { parseNamespace } from "../../http/namespace.ts";
@@ -53,14 +55,14 @@ export const backupRoutes = [
     problems: [...SHARD_PROBLEMS, "malformed-namespace", "malformed-cursor"],
     async handler(c) {
       const { deps } = c.var;
-      const { cursor, namespace: requested } = c.req.valid("query");
+      const { cursor, namespace: requested, prefix } = c.req.valid("query");
       // The event leaves out the cursor, because it contains a key.
       c.set("audited", {
         target: requested ?? ALL_NAMESPACES,
-        detail: cursor === undefined ? {} : { hasCursor: true },
+        detail: { ...(prefix !== undefined && { prefix }), ...(cursor !== undefined && { hasCursor: true }) },
       });
       const namespace = orThrow(namespaceOf(requested));
-      const scope: CursorScope = { cluster: deps.clusterTag, namespace, prefix: "" };
+      const scope: CursorScope = { cluster: deps.clusterTag, namespace, prefix: orThrow(prefixOf(prefix, namespace)) };
       const start = orThrow(decodeExportCursor(scope, cursor));
       if (!(await deps.memory.reserve("reply", EXPORT_MEMORY_BYTES))) return problemReply(NO_MEMORY);
       const { cluster } = deps;
@@ -160,6 +162,13 @@ function incomplete(failure: Problem, progress: ImportReply, resume: string | un
     return problemReply(problem(slug, detail), {}, members);
   const found = problem("import-incomplete", `${slug}: ${detail}`);
   return problemReply(found, { "Retry-After": "5" }, members);
+}
+
+/** Refuses a prefix without a namespace, because a listing of all namespaces would ignore it. */
+function prefixOf(text: string | undefined, namespace: string): Parsed<string> {
+  if (text === undefined) return parsed("");
+  const found = namespace === ALL_NAMESPACES ? "expected a namespace with it" : backupPrefixProblem(text);
+  return found === undefined ? parsed(text) : refused("malformed-query", `prefix: ${found}`);
 }
 
 function namespaceOf(text: string | undefined): Parsed<string> {

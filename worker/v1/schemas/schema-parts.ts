@@ -13,11 +13,13 @@ import {
   CONDITION_VERSIONS_MAX,
   CONTENT_TYPE_BYTES_MAX,
   IDEMPOTENCY_KEY_BYTES_MAX,
+  KEY_BYTES_MAX,
   TAG_CHARS_MAX,
   TIME_MS_MAX,
   TTL_MS_MAX,
 } from "../../../common/keys/limits.ts";
 import { isTag, TAG_EXPECTED } from "../../../common/keys/tags.ts";
+import { utf8Length } from "../../../common/keys/utf8-length.ts";
 import { checkKey } from "../../http/key.ts";
 import { valueSchema } from "./values.ts";
 
@@ -115,3 +117,15 @@ export function queryNumber(least: number, most: number) {
 export const queryFlag = z.enum(["true", "false"]).check(z.meta({ type: "boolean", enum: undefined }));
 
 export const noQuerySchema = z.strictObject({});
+
+/** An optional query parameter that is compared with keys, such as a prefix. */
+export const keyText = (description: string) =>
+  z.optional(
+    z.string().check(
+      z.refine(
+        (text) => text.isWellFormed() && utf8Length(text) <= KEY_BYTES_MAX,
+        `expected well-formed Unicode text of at most ${KEY_BYTES_MAX} bytes`,
+      ),
+      z.describe(description),
+    ),
+  );

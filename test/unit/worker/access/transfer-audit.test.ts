@@ -49,6 +49,12 @@ describe("an export writes one event", () => {
     ]);
   });
 
+  test("that names its prefix", async () => {
+    const { call, audited } = edge();
+    expect((await call("GET", "/admin/v1/export?namespace=shop&prefix=acme:")).status).toBe(200);
+    expect(audited).toMatchObject([{ action: "export", target: "shop", detail: { prefix: "acme:" } }]);
+  });
+
   test("if its handler throws", async () => {
     const { call, audited, services } = edge();
     services.unguarded.scan = () => Promise.reject(new TypeError("a bug"));
