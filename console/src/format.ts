@@ -12,6 +12,11 @@ export function namespaceLabel(namespace: string): string {
   return namespace === "" ? "(default)" : namespace;
 }
 
+/** Names a namespace within a sentence. */
+export function namespaceText(namespace: string): string {
+  return namespace === "" ? "the default namespace" : `namespace ${namespace}`;
+}
+
 export function count(value: number | null | undefined): string {
   return value === null || value === undefined ? UNKNOWN : whole.format(value);
 }

@@ -5,7 +5,7 @@ import { computed, effect, signal } from "@preact/signals";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import type { ClusterChange, ClusterView, SlotsView } from "../../worker/admin/admin-schemas.ts";
 import { isSilent } from "../../worker/admin/shard-status.ts";
-import { ApiError, adminChanges, call, callJson, linkedHome, messageOf, token } from "./api.ts";
+import { ApiError, adminChanges, call, callJson, linkedHome, messageOf, signedOutBecause, token } from "./api.ts";
 import { type Sample, sampleBetween } from "./rates.ts";
 import { SAMPLE_EVENT, type SampleReport } from "./sample-report.ts";
 import { confirmed, isFailing } from "./second-read.ts";
@@ -89,7 +89,7 @@ export function startLive(): void {
   effect(() => {
     if (token.value === undefined || linkedHome.value !== followed) forget();
     followed = linkedHome.value;
-    if (token.value === undefined) return;
+    if (token.value === undefined || signedOutBecause.value !== undefined) return;
     if (!isVisible.value) {
       link.value = "paused";
       return;

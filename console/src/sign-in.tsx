@@ -1,22 +1,11 @@
-// Signs in with a token, after checking it with the cluster. The page keeps the token in memory until it is reloaded.
+// The page for signing in. The token stays in memory until the page is reloaded.
 
-import { useRef } from "preact/hooks";
-import { askWhoIs, me, type WhoAmI } from "./access.ts";
-import { signedOutBecause, signIn } from "./api.ts";
+import { signedOutBecause } from "./api.ts";
 import { Problem } from "./parts/dialog.tsx";
-import { useAction } from "./parts/hooks.ts";
+import { useSignIn } from "./parts/token-form.ts";
 
 export function SignIn() {
-  const input = useRef<HTMLInputElement>(null);
-  const action = useAction();
-  const submit = (event: Event) => {
-    event.preventDefault();
-    const given = input.current?.value.trim() ?? "";
-    action.run(async () => {
-      me.value = await check(given);
-      signIn(given);
-    });
-  };
+  const { field, submit, isBusy, problem } = useSignIn();
   return (
     <main class="sign-in">
       <form class="panel" onSubmit={submit}>
@@ -30,31 +19,16 @@ export function SignIn() {
         </h1>
         {signedOutBecause.value !== undefined && <p class="note">{signedOutBecause.value}</p>}
         <label for="token">Token</label>
-        <input
-          ref={input}
-          id="token"
-          type="password"
-          autocomplete="off"
-          spellcheck={false}
-          required
-          aria-describedby="token-note"
-        />
+        <input {...field} id="token" aria-describedby="token-note" />
         <p class="note" id="token-note">
           The token needs the scope observe to look at the cluster, or admin to change it. To work with keys, it also
           needs read, write or purge. It is kept in memory until you reload the page.
         </p>
-        <Problem text={action.problem} />
-        <button type="submit" class="primary" disabled={action.isBusy}>
-          {action.isBusy ? "Signing in" : "Sign in"}
+        <Problem text={problem} />
+        <button type="submit" class="primary" disabled={isBusy}>
+          {isBusy ? "Signing in" : "Sign in"}
         </button>
       </form>
     </main>
   );
-}
-
-async function check(token: string): Promise<WhoAmI> {
-  // A header cannot contain other characters. `fetch` would throw a less helpful error for them.
-  if (!/^[\x21-\x7e]+$/.test(token))
-    throw new Error("The token is not valid: it must have only ASCII characters and no spaces.");
-  return await askWhoIs(token);
 }

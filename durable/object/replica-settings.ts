@@ -3,8 +3,9 @@
 import { databaseBytesMaxOf, PROXY_SHARE, storageBudgetOf } from "../../common/keys/budget.ts";
 import { PROXY_NAMESPACE } from "../../common/keys/keyspace.ts";
 import { shardsOnPlan } from "../../settings/cluster.ts";
-import { type Namespaces, NO_NAMESPACES, ruleOf } from "../../settings/namespace-settings.ts";
+import { type Namespaces, ruleOf } from "../../settings/namespace-settings.ts";
 import type { ObjectSettings } from "../../settings/read.ts";
+import { rulesInForce } from "../../settings/rules-in-force.ts";
 import { timingFor } from "../raft/config.ts";
 import type { ShardReplicaOptions } from "../shard/host/replica-options.ts";
 
@@ -29,9 +30,9 @@ export function replicaSettings(
 
 /** Anonymous visitors fill the proxy's namespace, so it has a quota by default and never displaces other entries. */
 function namespacesOf(settings: ObjectSettings, budget: number): Namespaces {
-  const { HALO_NAMESPACES: namespaces = NO_NAMESPACES } = settings;
+  const namespaces = rulesInForce(settings);
   if (settings.HALO_ORIGIN === undefined) return namespaces;
   const given = ruleOf(namespaces, PROXY_NAMESPACE);
   const spareBytesMax = given?.quotaBytesPerShard === undefined ? budget * PROXY_SHARE : budget;
-  return new Map(namespaces).set(PROXY_NAMESPACE, { ...given, evict: given?.evict ?? true, spareBytesMax });
+  return new Map(namespaces).set(PROXY_NAMESPACE, { ...given, spareBytesMax });
 }

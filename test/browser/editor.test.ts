@@ -7,7 +7,7 @@ import { bytes, type Halo, text } from "../../client/index.ts";
 import { apiOf, clientOf } from "../cluster/support/cluster.ts";
 import type { TemporaryCluster } from "../support/temporary-cluster.ts";
 import { useConsole } from "./support/console-hooks.ts";
-import { openKey, searchKeys, showView } from "./support/console-page.ts";
+import { interceptOnce, openKey, searchKeys, showView } from "./support/console-page.ts";
 
 const HOUR_MS = 3_600_000;
 /** This namespace has a default lifetime, which an edit must not apply. */
@@ -92,11 +92,11 @@ describe("the editor", () => {
     await halo.getOrSet("loaded", () => 1);
     await halo.set("order", 1);
     for (const [key, shown, evictable] of [
-      ["loaded", "evictable", true],
-      ["order", "kept", undefined],
+      ["loaded", "yes", true],
+      ["order", "no", undefined],
     ] as const) {
       await open(key);
-      expect(await page.locator(".key-panel .facts").textContent()).toContain(`Written as${shown}`);
+      expect(await page.locator(".key-panel .facts").textContent()).toContain(`Can be evicted${shown}`);
       await append("Value", "2");
       await save();
       const { value, evictable: flag } = await stored(key);
@@ -229,7 +229,7 @@ describe("an action", () => {
     await page.route(`**${path}`, (route) => (requests++ === 0 ? held.resolve(route) : route.continue()));
     await confirm(action);
     const route = await held.promise;
-    await page.keyboard.press("Escape");
+    await confirm("Cancel");
     await dialog().waitFor({ state: "detached" });
     return route;
   }
@@ -243,7 +243,7 @@ describe("an action", () => {
     const deletion = await confirmAndClose("Delete", "/v1/batch");
     await append("Value", "2");
     await purge.fulfill({ status: 503, json: { type: "/problems/unavailable", title: "Shard unavailable" } });
-    await alert("Purge key late: Shard unavailable");
+    await alert("Purge the key “late” in namespace sessions: Shard unavailable");
     await deletion.continue();
     await page.getByText("Key deleted.").waitFor();
     expect(await dialog().getByLabel("Value").inputValue()).toBe("12");
@@ -299,7 +299,7 @@ describe("an action", () => {
       (route: Route) => route.fulfill({ status: 504, body: "Gateway Timeout" }),
       (route: Route) => route.fulfill({ body: '{"results":[' }),
     ]) {
-      await page.route("**/v1/batch", lose, { times: 1 });
+      await interceptOnce(page, "delete", lose);
       await click("Delete");
       await confirm("Delete");
       await alert("The outcome is unknown");

@@ -51,7 +51,7 @@ test("the console shows the selected home, warns of another, purges all, and ope
   await dialog.getByLabel("All keys").check();
   await dialog.getByLabel("I understand").check();
   await dialog.getByRole("button", { name: "Purge", exact: true }).click();
-  await page.getByText("Purged in all homes.").waitFor();
+  await page.getByText("Purged all keys in the default namespace, in all homes.").waitFor();
   expect((await call("apac-ne", "/v1/kv/in-apac-ne")).status).toBe(404);
   expect(problems).toEqual([]);
 

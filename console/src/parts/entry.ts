@@ -1,5 +1,7 @@
 // Pure. An entry as the console reads, describes and writes it.
 
+import type { KeyView } from "../../../worker/admin/admin-schemas.ts";
+
 export type Value = { readonly text: string } | { readonly base64: string };
 
 /** One read of an entry, with the fields of the HTTP API. */
@@ -42,6 +44,14 @@ export interface Write
   readonly value: Value;
   /** The version that the user saw. Undefined: the key must not exist. */
   readonly ifVersion: number | undefined;
+}
+
+/** Says whether the value can be evicted. `eviction` is the rule of its namespace, as the cluster reports it. */
+export function evictionText({ evictable }: Pick<Entry, "evictable">, eviction: KeyView["eviction"]): string {
+  if (eviction === undefined) return "unknown";
+  if (eviction.budget === "flagged") return evictable ? "yes, as it was written" : "no, as it was written";
+  if (eviction.budget === "all") return "yes, by the namespace's rule";
+  return eviction.quota === "all" ? "only to keep the namespace's quota" : "no, by the namespace's rule";
 }
 
 /** Says how a purge matches the tags of an entry. `entry` is undefined for a new key. */

@@ -1,6 +1,8 @@
 // A field for a namespace. If it is empty, it stands for the default namespace. It has no placeholder, because a
 // user may type what it shows, and `default` is the name of another namespace.
 
+import { VERBATIM } from "./verbatim.ts";
+
 interface NamespaceFieldProps {
   readonly label: string;
   readonly value: string;
@@ -11,12 +13,7 @@ export function NamespaceField({ label, value, onChange }: NamespaceFieldProps) 
   return (
     <label class="field">
       {label}
-      <input
-        value={value}
-        spellcheck={false}
-        autocapitalize="off"
-        onInput={(event) => onChange(event.currentTarget.value)}
-      />
+      <input value={value} {...VERBATIM} onInput={(event) => onChange(event.currentTarget.value)} />
     </label>
   );
 }

@@ -1,6 +1,6 @@
 // The building blocks of all views: a panel with a title, a figure with a name, and a table that scrolls.
 
-import type { ComponentChildren } from "preact";
+import type { ComponentChildren, Ref } from "preact";
 import { useId } from "preact/hooks";
 import { AT_MOST } from "../../../worker/admin/upper-bound.ts";
 
@@ -10,15 +10,19 @@ interface PanelProps {
   readonly note?: ComponentChildren;
   readonly actions?: ComponentChildren;
   readonly className?: string;
+  /** Gets the heading, which can then take the focus. */
+  readonly headingRef?: Ref<HTMLHeadingElement>;
   readonly children: ComponentChildren;
 }
 
-export function Panel({ title, note, actions, className = "", children }: PanelProps) {
+export function Panel({ title, note, actions, className = "", headingRef, children }: PanelProps) {
   const id = useId();
   return (
     <section class={`panel ${className}`} aria-labelledby={id}>
       <header class="panel-head">
-        <h2 id={id}>{title}</h2>
+        <h2 id={id} ref={headingRef ?? null} tabIndex={headingRef ? -1 : undefined}>
+          {title}
+        </h2>
         {note !== undefined && <span class="note">{note}</span>}
         {actions !== undefined && <div class="actions">{actions}</div>}
       </header>

@@ -1,7 +1,7 @@
 // The console in a page of a real browser, and what must never happen there: an error, a script of somebody else, a request to
 // another host, a violation of the page's own policy.
 
-import type { Browser, BrowserContextOptions, Locator, Page } from "playwright-core";
+import type { Browser, BrowserContextOptions, Locator, Page, Route } from "playwright-core";
 import type { Endpoint } from "../../../cli/local/running.ts";
 
 /** On a busy machine; what a test waits for is a condition, never this time. */
@@ -72,6 +72,17 @@ export async function searchKeys(page: Page, prefix: string, namespace = ""): Pr
   await page.getByRole("textbox", { name: "Namespace" }).fill(namespace);
   await page.getByLabel("Key prefix").fill(prefix);
   await page.getByRole("button", { name: "Search" }).click();
+}
+
+/** Passes the next batch with the operation `op` to `handle`. The reads that follow a change are left alone. */
+export async function interceptOnce(page: Page, op: string, handle: (route: Route) => unknown): Promise<void> {
+  let isDone = false;
+  // The route stays, because Playwright releases all held requests when the last route is removed.
+  await page.route("**/v1/batch", (route) => {
+    if (isDone || route.request().postDataJSON().operations[0].op !== op) return route.fallback();
+    isDone = true;
+    return handle(route);
+  });
 }
 
 export async function openKey(page: Page, key: string): Promise<void> {

@@ -120,6 +120,7 @@ describe("a key", () => {
     const view = keyViewSchema.parse(await jsonOf(await call("GET", "/admin/v1/keys/admin/shown?value=true")));
     expect(view).toMatchObject({ key: "admin/shown", namespace: "", slot: slotOf("admin/shown") });
     expect(view.entry).toMatchObject({ version, size: 5, value: { text: "hello" }, tags: ["one", "two"] });
+    expect(view.eviction).toEqual({ budget: "flagged", quota: "flagged" });
     expect(view.entry?.expiresAt).toBe((view.entry?.modifiedAt ?? 0) + 600_000);
     expect(view.replicas.map((replica) => replica.version)).toEqual([version, version, version]);
   });

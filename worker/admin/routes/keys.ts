@@ -4,7 +4,9 @@ import { parseKey } from "../../../common/keys/keyspace.ts";
 import { inTime } from "../../../common/time/in-time.ts";
 import { PROTOCOL_VERSION, type ReadEntry, type Refusal, type ReplicaStatus } from "../../../durable/wire/protocol.ts";
 import type { ReplicaView, ShardView } from "../../../routing/topology/topology-view.ts";
+import { evictionOf } from "../../../settings/namespace-settings.ts";
 import { OBSERVING } from "../../../settings/principal.ts";
+import { rulesInForce } from "../../../settings/rules-in-force.ts";
 import { keyRefusal } from "../../auth/guarded-client.ts";
 import { requestClient } from "../../client-stack/client-stack.ts";
 import type { KeyTarget } from "../../http/key-target.ts";
@@ -63,6 +65,7 @@ export const keyRoutes = [
       const [item] = answer.items;
       if (item !== undefined && item.kind === undefined) return refusalReply(item);
       const entry = item?.kind === "entry" ? item.entry : undefined;
+      const rules = rulesInForce(deps.settings);
       const view: KeyView = {
         key: name.key,
         namespace: name.namespace,
@@ -70,6 +73,10 @@ export const keyRoutes = [
         // Reports the shard that answered, because the slot may have moved after the replicas were chosen.
         shard: answer.from[0]?.shard ?? shard.shard,
         entry: entry === undefined ? null : entryOf(entry, query.value === "true"),
+        eviction: {
+          budget: evictionOf(rules, name.namespace, "budget"),
+          quota: evictionOf(rules, name.namespace, "quota"),
+        },
         replicas,
       };
       return jsonReply(view, {});
