@@ -4,6 +4,7 @@
 import { invalid } from "../client/wire/errors.ts";
 import type { HaloBinding } from "../client/wire/transport.ts";
 import { errorLog } from "../common/telemetry/error-log.ts";
+import type { ReplicaTimers } from "../common/time/port.ts";
 import { replicaSettings } from "../durable/object/replica-settings.ts";
 import { Ownership } from "../durable/shard/host/ownership.ts";
 import { ShardReplica } from "../durable/shard/shard-replica.ts";
@@ -23,6 +24,7 @@ import { TopologyHolder } from "../worker/shards/topology-holder.ts";
 import { CLIENT_ROUTES } from "../worker/v1/routes.ts";
 import type { SkippingClock } from "./clock.ts";
 import { forgetfulStorage, NO_CHECKPOINTS } from "./forgetful-storage.ts";
+import { HurriedReplica } from "./hurried-replica.ts";
 import { addMissingFunctions } from "./node-20.ts";
 
 /**
@@ -35,12 +37,14 @@ const app = createApp(CLIENT_ROUTES);
 /** An execution context that does nothing. Outside a Worker, promises continue without `waitUntil`. */
 const CONTEXT = { waitUntil() {}, passThroughOnException() {}, props: {} };
 
-/** The settings of a test Halo. Throws `HaloInvalidRequestError` if `homes` is not a list of different regions. */
-export function testSettings(homes: readonly string[] | undefined): Settings {
+/** The settings of a test Halo. Throws `HaloInvalidRequestError` if a deployment would refuse the homes or the rules. */
+export function testSettings(homes: readonly string[] | undefined, namespaces: object | string | undefined): Settings {
   const HALO_HOME = homes === undefined ? undefined : [homes].flat().join();
-  const read = readSettings({ HALO_CLUSTER: "test", HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_HOME });
-  if (!read.ok) throw invalid("malformed-option", `homes: ${read.problems.join("; ")}`);
-  return read.settings;
+  const variables = { HALO_CLUSTER: "test", HALO_SHARDS: "1", HALO_REPLICAS: "1", HALO_HOME };
+  const read = readSettings({ ...variables, HALO_NAMESPACES: namespaces });
+  if (read.ok) return read.settings;
+  const [problem] = read.problems;
+  throw invalid("malformed-option", `${problem.startsWith("HALO_NAMESPACES") ? "namespaces" : "homes"}: ${problem}`);
 }
 
 export function createCluster(clock: SkippingClock, settings: Settings): HaloBinding {
@@ -56,7 +60,9 @@ function depsOf(clock: SkippingClock, settings: Settings): ServiceDeps {
   const topology = bootstrapTopologyOf(config.cluster);
   return {
     config,
-    port: portOf(createReplica(clock, new Ownership(topology), replicaSettings(settings))),
+    port: portOf(
+      new HurriedReplica(clock, (timers) => createReplica(timers, new Ownership(topology), replicaSettings(settings))),
+    ),
     topology: new TopologyHolder(new TopologyView(topology)),
     timers: clock,
     balancer: new RoundRobin(),
@@ -73,7 +79,7 @@ function depsOf(clock: SkippingClock, settings: Settings): ServiceDeps {
 }
 
 function createReplica(
-  clock: SkippingClock,
+  timers: ReplicaTimers,
   ownership: Ownership,
   settings: ReturnType<typeof replicaSettings>,
 ): ShardReplica {
@@ -95,7 +101,7 @@ function createReplica(
   return new ShardReplica(options, {
     storage: forgetfulStorage(memberId(placed)),
     transport: { send: unsupported, sendSnapshotPart: unsupported, ping: unsupported },
-    timers: clock,
+    timers,
     ownership,
     restart(error) {
       throw error;
@@ -103,11 +109,12 @@ function createReplica(
   });
 }
 
-function portOf(replica: ShardReplica): ReplicaPort {
+function portOf(hurried: HurriedReplica): ReplicaPort {
+  const { replica } = hurried;
   return {
     read: async (_, request) => sent(await replica.read(sent(request))),
-    write: async (_, request) => sent(await replica.write(sent(request))),
-    batch: async (_, request) => sent(await replica.batch(sent(request))),
+    write: async (_, request) => sent(await hurried.write(sent(request))),
+    batch: async (_, request) => sent(await hurried.batch(sent(request))),
     fill: async (_, request) => sent(await replica.fill(sent(request))),
     scan: async (_, request) => sent(await replica.scan(sent(request))),
     purge: async (_, request) => sent(await replica.purge(sent(request))),

@@ -11,7 +11,7 @@ import type { Services } from "../mechanisms/services.ts";
 /** The longest wait for eviction. It stays below the 250 ms of silence after which an edge takes a replica for dead. */
 const EVICTION_WAIT_MS = 150;
 /** Pause between two checks: about the time to commit an eviction. */
-const CHECK_INTERVAL_MS = 25;
+export const CHECK_INTERVAL_MS = 25;
 /** Maximum number of waiting writes and batches, and of their bytes. Further writes are refused at once. */
 export const EVICTION_WAITERS_MAX = 16;
 const WAITING_BYTES_MAX = 2 * VALUE_BYTES_MAX;

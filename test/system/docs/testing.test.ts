@@ -19,8 +19,7 @@ for (const { language, code, line } of blocksOfPage(PAGE, read(PAGE))) {
   else vitest.describe(`${PAGE}:${line}`, async () => void (await runBlock(code, modules, {})));
 }
 
-vitest.test("a test Halo takes no rules, but an anonymous namespace keeps to its share", async () => {
-  vitest.expect(() => testing.createTestHalo({ namespaces: {} } as testing.TestOptions)).toThrow("namespaces");
+vitest.test("without rules, an anonymous namespace keeps to its share", async () => {
   const visitors = testing.createTestHalo({ namespace: "anon" });
   const written = 40;
   for (let at = 0; at < written; at++) await visitors.set(`${at}`, new Uint8Array(1_000_000), client.bytes);
