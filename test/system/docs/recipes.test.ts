@@ -56,7 +56,9 @@ describe.each(RECIPES)("%s", (folder) => {
   });
 
   test("configures exactly the namespaces that it uses", async () => {
-    expect(Object.keys(Object(await rules())).sort()).toEqual(captured(code, /namespace(?:: |\()"([^"]+)"/g).sort());
+    const names = captured(code, /namespace(?:: |\()"([^"]+)"/g);
+    const patterns = captured(code, /namespace\(`([^`$]+)\$\{/g).map((prefix) => `${prefix}*`);
+    expect(Object.keys(Object(await rules())).sort()).toEqual([...names, ...patterns].sort());
   });
 
   test("shows the rules of its namespaces in its README", async () => {
