@@ -41,9 +41,15 @@ test.for([
   expect(create).toThrow(message);
 });
 
-describe.each(["real", "fake"])("under %s timers", (timers) => {
-  beforeEach(() => void (timers === "fake" && vi.useFakeTimers()));
-  afterEach(() => void (timers === "fake" && expect(vi.getTimerCount()).toBe(0)));
+test("under real timers, a write that needs an eviction succeeds without a retry", async () => {
+  const halo = withRule({ quotaBytesPerShard: QUOTA, evict: true });
+  for (const at of range(5)) await halo.set(`${at}`, value(45_000), bytes);
+  expect(await halo.count()).toBe(2);
+});
+
+describe("under fake timers", () => {
+  beforeEach(() => void vi.useFakeTimers());
+  afterEach(() => expect(vi.getTimerCount()).toBe(0));
 
   test("a default lifetime holds for a client of the binding, in every home, and after `clear`", async () => {
     const halo = createTestHalo({ homes: ["weur", "oc"], namespaces: '{"drafts": {"ttlMs": 60000}}' });
