@@ -102,6 +102,12 @@ export class StandbyAlarm {
       : this.#set({ ...pending, atMs: nowMs });
   }
 
+  /** Makes a pending alarm come no later than at `atMs`. */
+  advanceTo(atMs: number): Promise<void> | undefined {
+    const pending = this.#pending;
+    return pending === undefined || pending.atMs <= atMs ? undefined : this.#set({ ...pending, atMs });
+  }
+
   /**
    * Called after each write. Sets the alarm again if the storage has refused it, because the replica asks only once.
    */

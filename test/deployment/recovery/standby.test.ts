@@ -182,3 +182,31 @@ test("replicas that are cut off while awake back off, and a later write still ar
     await time.pass(MINUTE_MS);
     expect(await keysAtStandby(cluster)).toBe(3);
   }));
+
+// A follower that finds no leader gives up, and pauses its syncs for up to ten minutes. The group then quiesces without it.
+test.for(["an operator watches", "the leader calls it"])(
+  "race: the lag of a follower that was cut off ends within a minute once %s",
+  (contact) =>
+    withCluster(VARIABLES, async (cluster) => {
+      const { deployment, halo, operator, time } = cluster;
+      await begin(cluster);
+      for (let write = 0; write < 60; write++) await halo.set("a", "v", text);
+      const [shard] = await operator.shards();
+      const follower = shard?.replicas.find(({ role }) => role === "follower")?.name;
+      deployment.onCall = ({ from, to }) =>
+        [from, to].includes(follower ?? "") ? Promise.reject(new Error("Network connection lost.")) : undefined;
+      await time.pass(7 * MINUTE_MS);
+      const watch = async (forMs: number) => {
+        for (const endMs = time.nowMs + forMs; time.nowMs < endMs; await time.pass(5_000)) await behindMs(cluster);
+      };
+      expect(await keysAtStandby(cluster)).toBe(2);
+      deployment.onCall = () => undefined;
+      if (contact === "an operator watches") await watch(MINUTE_MS + 5_000);
+      else {
+        // Frequent reads wake the group.
+        for (let read = 0; read < 200; read++) await halo.get("a", text, { consistency: "strong" });
+        await time.pass(MINUTE_MS + 5_000);
+      }
+      expect(await behindMs(cluster)).toBe(0);
+    }),
+);

@@ -314,3 +314,19 @@ test("a hibernated group sends a snapshot in one round of log shipping, so that 
   expect(stored(standby, "key-39")).toBe("39");
   expect(all.group.clock.pending).toBe(0);
 });
+
+test("the lag stays true during a flood, in which the followers compact the entries that it lacks", async () => {
+  const all = await scene({ ...OFTEN, logBytes: 20 });
+  const lags = () => all.group.hosts.map(({ replica }) => replica.status().standby?.behindMs ?? 0);
+  const write = async (second: number) => {
+    await all.group.clock.until(all.leader.put(`key-${second % 40}`, String(second)));
+    await all.group.clock.pass(SECOND);
+  };
+  for (let second = 0; second < 180; second++) {
+    await write(second);
+    expect(Math.max(...lags())).toBeLessThanOrEqual(MINUTE);
+  }
+  all.group.network.fault(all.standby.member, "refused");
+  for (let second = 0; second < 120; second++) await write(second);
+  expect(Math.min(...lags())).toBeGreaterThanOrEqual(2 * MINUTE);
+});
