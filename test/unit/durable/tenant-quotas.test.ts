@@ -77,6 +77,17 @@ describe("a leader evicts for a quota without having admitted a write", () => {
   });
 });
 
+test("the proxy gives way to a tenant, although its own counters do not change", () => {
+  const namespaces = new Map<string, NamespaceSettings>([["proxy", { evict: true, spareBytesMax: 100_000 }]]);
+  const shard = new CollectedShard({ storageBytesMax: 200_000, namespaces });
+  shard.apply(...range(400).map((at) => cached(storedKey("proxy", `${at}`))));
+  settle(shard);
+  expect(shard.evictionReports).toEqual([]);
+  shard.apply(put(keyOf(1), { value: new Uint8Array(115_000) }));
+  settle(shard);
+  expect(shard.evictionReports).toEqual(["proxy"]);
+});
+
 test("a tenant's idempotency records keep to its share, although they change none of its rows", () => {
   const { shard } = shardOf(10);
   settle(shard);
