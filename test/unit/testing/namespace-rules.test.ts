@@ -137,14 +137,16 @@ describe("under fake timers", () => {
     expect(await halo.count()).toBe(400 - errors.length);
   });
 
-  test("a batch that is too large to wait for eviction succeeds, and reads its own writes", async () => {
-    const halo = withRule({ quotaBytesPerShard: 4_000_000 });
-    for (const round of range(3)) {
-      const writes = range(5).map((at) => op.set(`${round}:${at}`, value(500_000), bytes, EVICTABLE));
-      const results = await halo.batch([op.increment("rounds"), ...writes, op.get("rounds")]);
-      expect([results[0], results.at(-1)]).toEqual([round + 1, round + 1]);
-    }
-    expect(await halo.count()).toBeLessThanOrEqual(8);
+  test("more batches at once than may wait for eviction succeed, count once, and read their own writes", async () => {
+    const halo = withRule({ quotaBytesPerShard: QUOTA });
+    for (const at of range(3)) await halo.set(`old:${at}`, value(30_000), bytes, EVICTABLE);
+    const run = (at: number) => {
+      const cached = op.set(`${at}`, value(30_000), bytes, EVICTABLE);
+      return halo.batch([op.increment("batches"), cached, op.set(`${at}`, at), op.get(`${at}`)]);
+    };
+    const results = await Promise.all(range(40).map(run));
+    expect(results.map((result) => result[3])).toEqual(range(40));
+    expect(await halo.get("batches")).toBe(40);
   });
 
   test("a flood in batches is evicted down to the quota", async () => {
