@@ -108,6 +108,18 @@ test("race: an older view does not follow a newer one, unless the cluster has st
   expect(await shown(1, 60_000, 512), "of a new cluster").toEqual(["1", "512 slots remaining"]);
 });
 
+test("race: the owners of the slots do not go back to an earlier epoch", async () => {
+  let reads = 0;
+  await page.route("**/admin/v1/slots", (route) => {
+    const [epoch, owner] = reads++ === 0 ? [5, 1] : [4, 0];
+    return route.fulfill({ json: { epoch, owners: new Array(1_024).fill(owner), moving: [] } });
+  });
+  await showView(page, "Overview");
+  // The page starts a third read only after it has handled the second.
+  while (reads < 3) await send({ epoch: 6, shards: [shardView(), shardView({ shard: 1 })] });
+  expect(await page.getByRole("img", { name: /shard 1 owns 1,?024/ }).count()).toBe(1);
+});
+
 test("a Preview that cannot reach the Directory says that nothing was changed", async () => {
   const { admin } = await routeChanges();
   admin.isReachable = false;
