@@ -46,7 +46,7 @@ export class KeptData {
   constructor(store: Store, namespaces: Namespaces) {
     this.#store = store;
     this.#namespaces = namespaces;
-    this.#bytes = new NamespaceSum(store.usage, (size) => keptBytesOf(namespaces, size.namespace, size, "budget"));
+    this.#bytes = new NamespaceSum(store, (size) => keptBytesOf(namespaces, size.namespace, size, "budget"));
   }
 
   /** Whether the row is a value that may be evicted to keep `limit`. */

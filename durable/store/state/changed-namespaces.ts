@@ -12,12 +12,16 @@ export class ChangedNamespaces {
   note(namespace: string): void {
     this.#names?.add(namespace);
     // A follower never asks, while namespaces come and go.
-    if ((this.#names?.size ?? 0) > NAMESPACES_MAX) this.#names = undefined;
+    if ((this.#names?.size ?? 0) > NAMESPACES_MAX) this.noteAll();
+  }
+
+  noteAll(): void {
+    this.#names = undefined;
   }
 
   /**
    * Returns the namespaces that have changed since the last call, including those that are now empty. Returns undefined in
-   * the first call and after too many changes. The reader must then forget what it knows, and visit all namespaces.
+   * the first call, after `noteAll` and after too many changes. The reader must then visit all namespaces, and those that it knew.
    */
   take(): ReadonlySet<string> | undefined {
     const names = this.#names;

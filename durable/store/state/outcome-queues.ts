@@ -14,7 +14,6 @@ import { hash32 } from "../../../routing/hash.ts";
 import type { IdempotencyRecord, OutcomeQueue } from "../model/entry.ts";
 import type { Idempotency } from "../model/mutation.ts";
 import { accountedRecordBytes } from "../model/sizes.ts";
-import type { ChangedNamespaces } from "./changed-namespaces.ts";
 
 // The next six values affect outcomes, so they must be the same on all replicas.
 
@@ -58,10 +57,12 @@ export class OutcomeQueues {
   readonly #queues = new Map<string, OutcomeQueue>();
   /** The shared queues are counted under the key `undefined`. */
   readonly #bytesByNamespace = new Map<string | undefined, number>();
-  readonly #readers: ChangedNamespaces[] = [];
+  readonly #onChange: ((namespace: string) => void) | undefined;
   #bytes = 0;
 
-  constructor(queues: readonly OutcomeQueue[]) {
+  /** `onChange` gets each namespace for which `bytesIn` changes. */
+  constructor(queues: readonly OutcomeQueue[], onChange?: (namespace: string) => void) {
+    this.#onChange = onChange;
     for (const queue of queues) this.#set(queue);
   }
 
@@ -82,11 +83,6 @@ export class OutcomeQueues {
   /** The namespaces for which `bytesIn` is not 0. */
   namespaces(): readonly string[] {
     return [...this.#bytesByNamespace.keys()].filter((namespace) => namespace !== undefined);
-  }
-
-  /** From now on, notes in `changed` each namespace for which `bytesIn` changes. */
-  reportTo(changed: ChangedNamespaces): void {
-    this.#readers.push(changed);
   }
 
   /** Appends a record to its queue, and returns it with its position there. */
@@ -183,7 +179,7 @@ export class OutcomeQueues {
     if (bytes > 0) this.#bytesByNamespace.set(namespace, bytes);
     else this.#bytesByNamespace.delete(namespace);
     this.#bytes += added;
-    if (namespace !== undefined && added !== 0) for (const changed of this.#readers) changed.note(namespace);
+    if (namespace !== undefined && added !== 0) this.#onChange?.(namespace);
     invariant(bytes >= 0 && this.#bytes >= bytes, "the bytes of idempotency records add up");
     // Stores the fields in a fixed order, because the state hash covers their JSON and must be equal on all replicas.
     const { end, forgotten, expiries } = queue;

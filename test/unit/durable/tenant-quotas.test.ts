@@ -77,6 +77,35 @@ describe("a leader evicts for a quota without having admitted a write", () => {
   });
 });
 
+describe("a replica that has installed a snapshot", () => {
+  /** The replica has read its counters before the snapshot, which brings rows that it has not applied. */
+  function restored(storageBytesMax?: number) {
+    const { shard } = shardOf(10, storageBytesMax);
+    settle(shard);
+    expect(shard.admission.kept.bytes).toBe(shard.store.usage.bytes);
+    const other = shard.store.fork();
+    other.apply({ stampMs: shard.nowMs, mutations: [remove(keyOf(1)), ...range(50).map((at) => put(keyOf(2, at)))] });
+    shard.table.write(other.checkpointDelta());
+    shard.store.restore(other.state);
+    return shard;
+  }
+
+  test("counts the snapshot's kept data, and refuses what exceeds the budget", () => {
+    const shard = restored(100_000);
+    expect(shard.admission.kept.bytes).toBe(shard.store.usage.bytes);
+    for (const at of range(200)) shard.write(put(`${at}`, { value: new Uint8Array(1_000) }));
+    expect(shard.store.usage.bytes).toSatisfy((bytes) => bytes > 90_000 && bytes <= 100_000);
+  });
+
+  test("evicts for a quota", () => {
+    const shard = restored();
+    settle(shard);
+    shard.apply(...range(400).map((at) => cached(keyOf(7, at))));
+    settle(shard);
+    expect(shard.store.usage.of("t-7").bytes).toBeLessThanOrEqual(QUOTA_BYTES);
+  });
+});
+
 test("the proxy gives way to a tenant, although its own counters do not change", () => {
   const namespaces = new Map<string, NamespaceSettings>([["proxy", { evict: true, spareBytesMax: 100_000 }]]);
   const shard = new CollectedShard({ storageBytesMax: 200_000, namespaces });
