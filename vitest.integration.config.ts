@@ -33,7 +33,7 @@ const SYSTEM_WITH_DEADLINES = [
  * the long timeouts of test/support/real-time.ts, and lose no replica.
  */
 const WITHOUT_DEADLINES = [
-  "test/browser/{access,between-requests,editor,feedback,homes,maintenance,overview-and-purge}.test.ts",
+  "test/browser/{access,between-requests,editor,feedback,homes,keys,maintenance,overview-and-purge}.test.ts",
   "test/cluster/{cli,cli-transfer,client,compatibility-dates,deploy,entrypoint,readme}.test.ts",
   "test/package/declarations.test.ts",
 ];

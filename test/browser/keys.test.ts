@@ -39,10 +39,16 @@ async function loseReply(route: Route): Promise<void> {
   await route.abort();
 }
 
+/** Waits for the end of the search, because the list that the view has opened by itself may have the same keys. */
+async function search(prefix: string): Promise<void> {
+  await searchKeys(page, prefix, "shop");
+  await button("Search").click({ trial: true });
+}
+
 /** Stores the key with the value "old", and opens it. */
 async function open(key: string): Promise<void> {
   await halo.set(key, "old", text);
-  await searchKeys(page, key, "shop");
+  await search(key);
   await openKey(page, key);
   await shows("old");
 }
@@ -76,7 +82,7 @@ describe("Delete", () => {
 
   test("removes a stale value, and is no conflict if the key is gone", async () => {
     await halo.set("stale", "old", text, { expiresAt: Date.now() - 1_000, staleWhileRevalidateMs: 3_600_000 });
-    await searchKeys(page, "stale", "shop");
+    await search("stale");
     await openKey(page, "stale");
     await button("Delete").click();
     await confirm("Delete");
@@ -266,8 +272,7 @@ describe("the operator's place", () => {
 
   async function list(prefix: string, keys: number): Promise<void> {
     await halo.setMany(Array.from({ length: keys }, (_, at) => [`${prefix}${100 + at}`, 1]));
-    await searchKeys(page, prefix, "shop");
-    await button(`${prefix}100`).waitFor();
+    await search(prefix);
   }
 
   test("stays at an open key on the second page after a save", async () => {
