@@ -152,6 +152,22 @@ test("a replay counts the events that a restore has undone, whatever their age a
   }
 });
 
+test("a replay counts the events that arrived after their counter was lost, although their `used` is low", async () => {
+  const { halo, deliver, report } = await start();
+  const tenant = halo.namespace("tenant-acme");
+  const logged = async (id: string, units: number) => ({ id, units, used: Number(await deliver({ id, units })) });
+  const before = [await logged("a", 50), await logged("b", 10)];
+  await tenant.purge({ all: true });
+  const after = [await logged("c", 5), await logged("d", 20)];
+  expect(after.map(({ used }) => used)).toEqual([5, 25]);
+  await tenant.set("usage:2027-01", 50);
+  const answers = [];
+  for (const event of [...before.filter(({ used }) => used > 50), ...after])
+    answers.push(await deliver(event, "acme/events?replay=restore-1"));
+  expect(answers).toEqual([60, 65, 85]);
+  expect(await report()).toEqual([january(85)]);
+});
+
 test("a malformed event, or a request without the token, counts nothing", async () => {
   const { call, deliver, report } = await start();
   const ids = [{ id: 7 }, { id: "restore-1:a" }, { id: undefined }];
