@@ -228,6 +228,7 @@ describe("GET /admin/v1/keys/{key}", () => {
     expect(view).toEqual({
       key: "a/b?c",
       namespace: "shop",
+      eviction: { budget: "flagged", quota: "flagged" },
       slot,
       shard: 0,
       entry: {
