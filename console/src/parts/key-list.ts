@@ -6,7 +6,7 @@ import { isTransient, messageOf } from "../api.ts";
 import { useRetry } from "./hooks.ts";
 import { countKeys, type Item, keysRevision, scan } from "./keyspace.ts";
 
-export interface Search {
+interface Search {
   readonly namespace: string;
   readonly prefix: string;
 }
