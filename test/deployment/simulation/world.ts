@@ -33,6 +33,8 @@ const QUICK_START_MS = 150;
 
 export type LogEntry = { readonly atMs: number; readonly event: string } & Readonly<Record<string, unknown>>;
 
+type Rule = Omit<NamespaceSettings, "spareBytesMax">;
+
 export class World {
   readonly random: SeededRandom;
   readonly time: VirtualTime;
@@ -126,10 +128,16 @@ export class World {
     return [...this.deployment.objects.values()];
   }
 
+  /** Like `addSpace`, but in half of the runs, only a pattern has the settings. No other namespace may begin with this name. */
+  addTenant(namespace: string, settings: Rule): Space {
+    const isPattern = this.random.fork(`pattern of ${namespace}`).chance(0.5);
+    return this.addSpace(namespace, settings, isPattern ? `${namespace}*` : namespace);
+  }
+
   /** Gives a workload its namespace, in a drawn home. Call this before the first visit. */
-  addSpace(namespace: string, settings: Omit<NamespaceSettings, "spareBytesMax"> = {}): Space {
+  addSpace(namespace: string, settings: Rule = {}, ruleName: string = namespace): Space {
     const others = JSON.parse(this.deployment.variables.HALO_NAMESPACES ?? "{}");
-    const HALO_NAMESPACES = JSON.stringify({ ...others, [namespace]: settings });
+    const HALO_NAMESPACES = JSON.stringify({ ...others, [ruleName]: settings });
     if (Object.keys(settings).length > 0) this.deployment.setVariables({ HALO_NAMESPACES });
     return { namespace, home: this.random.fork(namespace).pick(this.homes) };
   }

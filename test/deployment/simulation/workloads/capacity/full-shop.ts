@@ -39,7 +39,7 @@ export class FullShop implements Workload {
     this.#world = world;
     this.#hasQuota = random.chance(0.5);
     this.#tags = random.chance(0.7) ? ["{a}"] : ["{a}", "{b}"];
-    const space = world.addSpace("shop", this.#hasQuota ? { quotaBytesPerShard: QUOTA_BYTES } : {});
+    const space = world.addTenant("shop", this.#hasQuota ? { quotaBytesPerShard: QUOTA_BYTES } : {});
     this.#books = new Books(world, this.#hasQuota ? QUOTA_BYTES : SMALL_BUDGET_BYTES);
     this.#shop = new Shop(space, this.#books);
     this.#events = new Events(world, this.#shop);
