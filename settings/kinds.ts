@@ -108,7 +108,7 @@ export function json<T>(build: () => z.ZodMiniType<T>, expected: string): Kind<T
         return { ok: false, problem: `it is not JSON; expected ${expected}` };
       }
       const read = validate(schema, document);
-      return read.success ? { ok: true, value: read.data } : { ok: false, problem: firstProblem(read.error, "it") };
+      return read.success ? { ok: true, value: read.data } : { ok: false, problem: firstProblem(read.error) };
     },
   };
 }
@@ -125,10 +125,11 @@ export const secureUrl: Kind<string> = {
   read: (text) => (normalizedUrl(text)?.startsWith("https://") === true ? { ok: true, value: text } : { ok: false }),
 };
 
-/** Describes the first issue and its place, without quoting any value. `whole`: the name for the document itself. */
-export function firstProblem({ issues: [issue] }: z.core.$ZodError, whole: string): string {
+/** Describes the first issue and its place, without quoting any value. `whole`: a name for the document itself. */
+export function firstProblem({ issues: [issue] }: z.core.$ZodError, whole?: string): string {
   const place = issue === undefined || issue.path.length === 0 ? whole : issue.path.map(String).join(".");
-  return `${place}: ${issue?.message ?? "invalid value"}`;
+  const message = issue?.message ?? "invalid value";
+  return place === undefined ? message : `${place}: ${message}`;
 }
 
 const QUOTED_CHARS_MAX = 40;

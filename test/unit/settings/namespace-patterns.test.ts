@@ -24,6 +24,12 @@ test.for(["**", "*-a", "a*b", "a**", "-*", "Tenant-*", "a *", `${"a".repeat(63)}
   expect(() => rulesOf({ [name]: {} })).toThrow(/is not a valid name.*one final star/);
 });
 
+test("a problem of the whole variable names no place in it", () => {
+  const problemOf = (text: string) => Object(readSetting("HALO_NAMESPACES", text)).problem;
+  expect(problemOf('{"*-a": {}}')).toMatch(/^HALO_NAMESPACES: "\*-a" is not a valid name/);
+  expect(problemOf('{"a-*": {"ttlMs": 0}}')).toMatch(/^HALO_NAMESPACES: a-\*\.ttlMs: /);
+});
+
 test("an exact name wins, and then the longest pattern, in any order, and the winner applies whole", () => {
   const rules = { "*": { evict: true }, "t-*": { ttlMs: 1 }, "t-big-*": { maxValueBytes: 2 }, "t-big-1": {} };
   for (const entries of [Object.entries(rules), Object.entries(rules).toReversed()]) {
