@@ -11,10 +11,13 @@ const FREE_SPACE = 'delete or purge values, or set "evict": true in HALO_NAMESPA
 const MOVE_KEYS = "move keys to other hash tags";
 const MOVE_TO_PAID = 'move to the Workers Paid plan and set HALO_PLAN to "paid"';
 
-type FullLimit = Pick<KeptShortage, "limit" | "namespace" | "isEndUsers">;
+type FullLimit = Pick<KeptShortage, "limit" | "namespace" | "isEndUsers" | "isOversized">;
 
 /** The reason for which a write is refused. `cure`: the result of `budgetCure`, if the limit is the budget. */
 export function fullReason(shortage: FullLimit, cure: string, records?: RecordsCause): string {
+  if (shortage.isOversized === true) {
+    return `the write is larger than the whole quota of the namespace "${shortage.namespace}" in a shard: write less at once, or raise its quotaBytesPerShard`;
+  }
   const reason = limitReason(shortage, cure);
   if (records === undefined) return reason;
   const { mayFreeValues, returnsMs } = records;

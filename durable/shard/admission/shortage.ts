@@ -49,6 +49,8 @@ export interface KeptShortage {
   readonly namespace?: string | undefined;
   /** Whether only the share of end users is used up. */
   readonly isEndUsers?: boolean | undefined;
+  /** Whether the write alone is larger than the quota. */
+  readonly isOversized?: boolean | undefined;
   /** Whether the write's kept idempotency record finds no space. */
   readonly isForRecord?: boolean | undefined;
   /** How many bytes of values would have to go. Infinite if that is unknown, or would not help. */
@@ -174,12 +176,11 @@ export class Shortages {
     const missingBytes = bytes + occupancy.reserved.of(namespace) + addedBytes - occupancy.rowQuota(namespace);
     if (addedBytes === 0 || missingBytes <= 0) return undefined;
     const evictableBytes = bytes - kept.bytesIn(namespace);
-    if (missingBytes > evictableBytes)
-      return this.#ofKept(
-        growths,
-        { limit: "quota", namespace, missingBytes: missingBytes - evictableBytes },
-        isEndUser,
-      );
+    if (missingBytes > evictableBytes) {
+      const isOversized = addedBytes > occupancy.quota(namespace);
+      const full = { limit: "quota", namespace, missingBytes: missingBytes - evictableBytes, isOversized } as const;
+      return this.#ofKept(growths, full, isEndUser);
+    }
     const isKeptWrite = growths.some((growth) => kept.isKeptWrite(growth, "quota"));
     return { kind: "evictable", namespace, addedBytes, missingBytes, isKeptWrite };
   }
@@ -212,7 +213,7 @@ export class Shortages {
   }
 }
 
-interface FullLimit extends Pick<KeptShortage, "namespace" | "missingBytes"> {
+interface FullLimit extends Pick<KeptShortage, "namespace" | "missingBytes" | "isOversized"> {
   readonly limit: "budget" | "quota";
 }
 

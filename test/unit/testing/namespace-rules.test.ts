@@ -47,6 +47,15 @@ test("under real timers, a write that needs an eviction succeeds without a retry
   expect(await halo.count()).toBe(2);
 });
 
+test.for([true, false])("with evict: %s, a value above the whole quota gets no advice to free space", async (evict) => {
+  const halo = withRule({ quotaBytesPerShard: QUOTA, evict });
+  const write = halo.set("large", value(2 * QUOTA), bytes);
+  await expect(write).rejects.toThrow(HaloFullError);
+  await expect(write).rejects.toThrow(
+    'the write is larger than the whole quota of the namespace "shop" in a shard: write less at once, or raise its quotaBytesPerShard; nothing',
+  );
+});
+
 describe("under fake timers", () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => expect(vi.getTimerCount()).toBe(0));
