@@ -101,7 +101,9 @@ export async function importFrom(session: Session, file: string, options: Import
   if (skip > segments) throw usageError(`--skip is ${skip}: expected at most ${segments}, the number of segments`);
   const otherSettings = await differingSettings(session, exported);
   if (otherSettings.length > 0) {
-    out.note(`the export has different values for ${otherSettings.join(", ")}: --settings <file> imports them`);
+    // The settings apply to all namespaces, so they do not belong to the restore of one.
+    const advice = selected.namespace === undefined ? "--settings <file> imports them" : "the cluster keeps its own";
+    out.note(`the export has different values for ${otherSettings.join(", ")}: ${advice}`);
   }
   if (contents.hasMigration) out.note(MIGRATION_LEFT_OUT);
   const plan = { ...options, selected, route, total: entries, evict: evictRulesIn(exported) };

@@ -246,3 +246,14 @@ test("a prefix selects keys in Wrangler's format, whose other items are still ch
   expect((await exportTo(...ACME, "--format", "wrangler", "--force")).stdout).toContain("1 entry of the prefix");
   expect(JSON.parse(await readFile(file, "utf8"))).toEqual([{ key: "acme:1", value: "3" }]);
 });
+
+test("the restore of one tenant does not advise the settings of the backup, which apply to all", async () => {
+  await exportTo();
+  const raised = platform.deploy({ ...VARIABLES, HALO_NAMESPACES: '{"shop":{"quotaBytesPerShard":1000000}}' });
+  const noteOf = async (...args: string[]) => (await runCli(raised, ["import", file, ...args])).stderr;
+  const differs = "the export has different values for HALO_NAMESPACES: ";
+  expect(await noteOf()).toContain(`${differs}--settings <file> imports them`);
+  for (const args of [ACME, ["-n", "shop"], ["--prefix", "acme:"]]) {
+    expect(await noteOf(...args)).toContain(`${differs}the cluster keeps its own`);
+  }
+});
