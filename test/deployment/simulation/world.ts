@@ -33,7 +33,7 @@ const QUICK_START_MS = 150;
 
 export type LogEntry = { readonly atMs: number; readonly event: string } & Readonly<Record<string, unknown>>;
 
-type Rule = Omit<NamespaceSettings, "spareBytesMax">;
+type NamespaceRule = Omit<NamespaceSettings, "spareBytesMax">;
 
 export class World {
   readonly random: SeededRandom;
@@ -129,13 +129,13 @@ export class World {
   }
 
   /** Like `addSpace`, but in half of the runs, only a pattern has the settings. No other namespace may begin with this name. */
-  addTenant(namespace: string, settings: Rule): Space {
+  addTenant(namespace: string, settings: NamespaceRule): Space {
     const isPattern = this.random.fork(`pattern of ${namespace}`).chance(0.5);
     return this.addSpace(namespace, settings, isPattern ? `${namespace}*` : namespace);
   }
 
   /** Gives a workload its namespace, in a drawn home. Call this before the first visit. */
-  addSpace(namespace: string, settings: Rule = {}, ruleName: string = namespace): Space {
+  addSpace(namespace: string, settings: NamespaceRule = {}, ruleName: string = namespace): Space {
     const others = JSON.parse(this.deployment.variables.HALO_NAMESPACES ?? "{}");
     const HALO_NAMESPACES = JSON.stringify({ ...others, [ruleName]: settings });
     if (Object.keys(settings).length > 0) this.deployment.setVariables({ HALO_NAMESPACES });
