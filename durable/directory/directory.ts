@@ -23,7 +23,7 @@ import type { Region } from "../../routing/regions/region.ts";
 import { guessedView } from "../../routing/topology/bootstrap-topology.ts";
 import type { ClusterConfig } from "../../routing/topology/cluster-config.ts";
 import type { Incarnation } from "../../routing/topology/incarnation.ts";
-import { recoveredTopology } from "../../routing/topology/recovery.ts";
+import { mayBeWrongRegion, recoveredTopology } from "../../routing/topology/recovery.ts";
 import { restoredTopology } from "../../routing/topology/restoration.ts";
 import { parseWiped, type RetiredReplica, withWiped } from "../../routing/topology/retired-shards.ts";
 import { type CancelCause, withCancelled, withCompleted, withSettled } from "../../routing/topology/slot-moves.ts";
@@ -453,8 +453,8 @@ export class Directory extends DurableObject<Variables> implements DirectoryRpc 
       log.error("recovery_blocked", { from, shards: silent });
       throw new ExpectedError(`the recovery waits for the standbys of these shards in ${from}: ${silent.join(", ")}`);
     }
-    const hasNoKeys = standbys.size > 0 && [...standbys.values()].every(({ keys }) => keys === 0);
-    if (hasNoKeys) putWithFormat(this.#storage, EMPTY_STANDBYS_KEY, true);
+    if (mayBeWrongRegion(from, this.#deployment.HALO_STANDBY, topology, standbys))
+      putWithFormat(this.#storage, EMPTY_STANDBYS_KEY, true);
     return recoveredTopology(topology, buildTopology(this.#config), standbys, abandoned);
   }
 

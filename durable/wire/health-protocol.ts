@@ -63,7 +63,7 @@ export interface HealthView {
   readonly refusedWrites?: readonly RefusedWrite[] | undefined;
   /** Names of the present and former standbys that may hold data. Absent: none is known. */
   readonly standbys?: readonly string[] | undefined;
-  /** Whether the recovery that began this incarnation has found no key in any standby. */
+  /** Whether the recovery that began this incarnation may have looked for the standbys in the wrong region. */
   readonly hadEmptyStandbys?: boolean | undefined;
 }
 

@@ -3,9 +3,11 @@
 // slot one owner. The new Directory stores the result once, and each shard adopts it before its first answer
 // (takeover.ts).
 
+import type { Region } from "../regions/region.ts";
 import { firstEpochOf } from "./incarnation.ts";
 import { withoutEmptyShards } from "./retired-shards.ts";
 import { movedEpochs } from "./slot-moves.ts";
+import { type StandbyRegion, standbyRegionOf } from "./standby.ts";
 import type { SlotMove, Topology } from "./topology.ts";
 
 /** The state of a slot according to one shard's standby. */
@@ -136,4 +138,19 @@ export function recoveredTopology(
     ...(moves.length === 0 ? {} : { moves }),
     ...(nextShard === undefined ? {} : { nextShard }),
   });
+}
+
+/**
+ * Whether a recovery may have missed data, because it has looked in a region without the standbys. Such a region can still
+ * have the read replicas of some shards. In the right region, a standby without a log is that of a shard without writes.
+ */
+export function mayBeWrongRegion(
+  from: Region,
+  setting: StandbyRegion,
+  lost: Topology,
+  standbys: ReadonlyMap<number, { readonly index: number }>,
+): boolean {
+  const asked = lost.shards.filter(({ shard }) => standbys.has(shard));
+  const empty = asked.filter(({ shard }) => standbys.get(shard)?.index === 0);
+  return empty.some(({ replicas }) => empty.length === asked.length || standbyRegionOf(setting, replicas) !== from);
 }

@@ -225,11 +225,40 @@ test.for(["wnam", "off"])(
     }),
 );
 
+test("an incarnation from a region that has a former standby of only one shard can be taken back", () =>
+  withCluster({ ...SITE, HALO_STANDBY: "oc" }, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    await halo.set("c", "old");
+    await time.pass(61_000);
+    deployment.deploy(SITE);
+    await setAll(cluster, "only copy");
+    expect((await standbysIn(cluster, "oc")).standbys.map(({ keys }) => keys)).toEqual([1, 0]);
+    const earlier = { HALO_INCARNATION: "", ...deployment.variables };
+    deployment.deploy({ HALO_INCARNATION: "2:oc" });
+    expect(await halo.getMany(KEYS)).toEqual(["old", undefined]);
+    for (let checks = 0; checks < 2; checks++) await runHealthCheck(cluster);
+    deployment.deploy(earlier);
+    expect(await halo.getMany(KEYS)).toEqual(["only copy", "only copy"]);
+  }));
+
+test("a recovery retires the old replicas of a cluster that has only a lock", () =>
+  withCluster({ ...SITE, HALO_SHARDS: "1" }, async (cluster) => {
+    await cluster.halo.lock("job").acquire({ ttlMs: 600_000 });
+    await cluster.time.pass(61_000);
+    const earlier = await recover(cluster, "enam");
+    await setAll(cluster, "new");
+    await runHealthCheck(cluster);
+    cluster.deployment.deploy(earlier);
+    await expectRefusals(cluster);
+  }));
+
 test("a recovery retires the old replicas although one shard was never written", () =>
   withCluster(SITE, async (cluster) => {
     await cluster.halo.set("c", "old");
     await cluster.time.pass(61_000);
-    const earlier = await recover(cluster, "enam");
+    const earlier = { HALO_INCARNATION: "", ...cluster.deployment.variables };
+    const { incarnation, homeSetting } = await standbysIn(cluster, "enam");
+    cluster.deployment.deploy(variablesFor(incarnation + 1, "enam", [], homeSetting));
     await setAll(cluster, "new");
     await runHealthCheck(cluster);
     cluster.deployment.deploy(earlier);
