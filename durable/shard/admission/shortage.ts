@@ -176,9 +176,12 @@ export class Shortages {
     const missingBytes = bytes + occupancy.reserved.of(namespace) + addedBytes - occupancy.rowQuota(namespace);
     if (addedBytes === 0 || missingBytes <= 0) return undefined;
     const evictableBytes = bytes - kept.bytesIn(namespace);
-    if (missingBytes > evictableBytes) {
-      const isOversized = addedBytes > occupancy.quota(namespace);
-      const full = { limit: "quota", namespace, missingBytes: missingBytes - evictableBytes, isOversized } as const;
+    // A row that replaces another adds only the difference. No eviction makes it fit if it is too large by itself.
+    const writtenBytes = growths.reduce((most, { rowBytes }) => Math.max(most, rowBytes), addedBytes);
+    const excessBytes = writtenBytes - occupancy.quota(namespace);
+    const lackingBytes = Math.max(missingBytes - evictableBytes, excessBytes);
+    if (lackingBytes > 0) {
+      const full = { limit: "quota", namespace, missingBytes: lackingBytes, isOversized: excessBytes > 0 } as const;
       return this.#ofKept(growths, full, isEndUser);
     }
     const isKeptWrite = growths.some((growth) => kept.isKeptWrite(growth, "quota"));

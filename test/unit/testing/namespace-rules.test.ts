@@ -56,6 +56,14 @@ test.for([true, false])("with evict: %s, a value above the whole quota gets no a
   );
 });
 
+test.for([true, false])("with evict: %s, a replacement above the whole quota costs no other value", async (evict) => {
+  const halo = withRule({ quotaBytesPerShard: QUOTA, evict });
+  await halo.set("large", value(0.6 * QUOTA), bytes);
+  await halo.set("small", value(0.1 * QUOTA), bytes);
+  await expect(halo.set("large", value(1.2 * QUOTA), bytes)).rejects.toThrow("larger than the whole quota");
+  expect(await halo.count()).toBe(2);
+});
+
 describe("under fake timers", () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => expect(vi.getTimerCount()).toBe(0));
