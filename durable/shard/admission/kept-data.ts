@@ -6,6 +6,7 @@
 //
 // Sizes come from the store's counters, so they include dead rows until those are collected.
 
+import { invariant } from "../../../common/invariant.ts";
 import { isAnonymousNamespace } from "../../../common/keys/anonymous-namespace.ts";
 import { PINNED_SHARE } from "../../../common/keys/budget.ts";
 import { chargedNamespaceOf, isPinnedKey, isRecordKey, parsePartKey } from "../../../common/keys/keyspace.ts";
@@ -146,12 +147,15 @@ export class KeptData {
   neededBytes(deadBytes: number): number {
     const { usage } = this.#store;
     let pinnedMax = 0;
-    const anonymousBytes = usage.sumOf((namespace, counts) => {
-      if (isAnonymousNamespace(namespace)) return keptBytesOf(this.#namespaces, namespace, counts, "budget");
+    let bytes = 0;
+    const allBytes = usage.sumOf((namespace, counts) => {
+      const keptBytes = keptBytesOf(this.#namespaces, namespace, counts, "budget");
+      if (isAnonymousNamespace(namespace)) return keptBytes;
       pinnedMax = Math.max(pinnedMax, counts.pinnedBytes);
-      return 0;
+      bytes += keptBytes;
+      return keptBytes;
     });
-    const bytes = this.bytes - anonymousBytes;
+    invariant(allBytes === this.bytes, "the running sum of kept bytes has missed no change");
     // A namespace may hold only as much of PINNED_SHARE as stays free.
     return Math.max(bytes - deadBytes, pinnedMax === 0 ? 0 : (pinnedMax + usage.pinnedBytes) / PINNED_SHARE);
   }
