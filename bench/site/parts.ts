@@ -12,8 +12,10 @@ import {
   replaceIsolates,
   slowDownSource,
 } from "./events.ts";
+import { LISTS_PER_SECOND_MAX, Lists } from "./lists.ts";
 import type { Scenario, Stage } from "./run.ts";
 import type { Figures } from "./seconds.ts";
+import { Shop } from "./shop.ts";
 
 /** Cloudflare does not say how long it queues a call before it refuses further ones. */
 export const QUEUES_MS = { long: 5_000, short: 300 };
@@ -46,6 +48,8 @@ function worst(id: keyof Figures, title: string, most: number): Goal {
 }
 
 const RECOVERS = [worst("bad_until_seconds", "seconds until the last bad one", RECOVERY_SECONDS)];
+const LOST = "share of the requests that fail or take over 5 s";
+const FEW_ARE_LOST = worst("lost_share", LOST, 0.01);
 const NONE_FAIL = worst("failed", "failed requests", 0);
 /** The targets for events after which only the near caches have to be filled again. */
 const RECOVERS_SOON = [NONE_FAIL, worst("bad_until_seconds", "seconds until the last bad one", 15)];
@@ -85,7 +89,7 @@ const RELAY_HANGS = {
 const SHOP = {
   ...BUSY,
   through: "getMany",
-  shop: { departments: 1, hasHashTags: false },
+  site: () => new Shop({ departments: 1, hasHashTags: false }),
   perSecond: 1_000,
   riseSeconds: 4,
   warmUpSeconds: 10,
@@ -99,6 +103,13 @@ const LARGE_SHOP = {
   warmUpSeconds: 0,
   goals: [NONE_FAIL],
 } as const;
+/** The shop with more traffic than its shards could serve one call at a time. */
+const CROWDED_SHOP = {
+  ...LARGE_SHOP,
+  site: () => new Shop({ departments: 10, hasHashTags: false }),
+  goals: [worst("lost_share", LOST, 0.001), worst("steady_calls_per_request", "calls for a request", 3)],
+} as const;
+const PEAK_SECONDS = 20;
 const FAILING_RUNS: Goal = {
   id: "failing_share",
   title: "share of the runs with a failure",
@@ -148,10 +159,15 @@ export const PARTS = {
     cause: (stage: Stage) => stage.deployment.time.pass(15_000).then(() => deploy(stage, 0)),
     goals: [NONE_FAIL],
   },
-  arrival: { ...ARRIVAL, title: "the traffic arrives within a second" },
+  arrival: { ...ARRIVAL, title: "the traffic arrives within a second", goals: [FEW_ARE_LOST, ...RECOVERS] },
   arrival_shards: { ...ARRIVAL, title: "that arrival, with a minimum of four shards", shards: BUSY.shards },
   arrival_minute: { ...ARRIVAL, title: "that arrival, with a bound of one minute", boundMs: 60_000 },
-  strong_get: { ...STRONG, title: "`strong`, rise and new isolates, `get`", through: "get" },
+  strong_get: {
+    ...STRONG,
+    title: "`strong`, rise and new isolates, `get`",
+    through: "get",
+    goals: [FEW_ARE_LOST, ...STRONG.goals],
+  },
   strong_get_many: { ...STRONG, title: "`strong`, rise and new isolates, `getMany`", through: "getMany" },
   growth: {
     ...BOUNDED,
@@ -183,24 +199,46 @@ export const PARTS = {
     ...SHOP,
     title: "the shop, with calls held for 2 s",
     cause: holdCalls,
-    goals: RECOVERS_SOON,
+    goals: [FEW_ARE_LOST, worst("bad_until_seconds", "seconds until the last bad one", 15)],
     whyMissed: "The calls that were held arrive together, and overload the shards.",
   },
   shop_2000: {
     ...LARGE_SHOP,
     title: "the shop rises to 2,000 requests a second",
     perSecond: 2_000,
-    shop: { departments: 10, hasHashTags: false },
+    site: () => new Shop({ departments: 10, hasHashTags: false }),
   },
   shop_2500: {
     ...LARGE_SHOP,
     title: "the shop rises to 2,500 requests a second",
-    shop: { departments: 10, hasHashTags: false },
+    site: () => new Shop({ departments: 10, hasHashTags: false }),
   },
   shop_2500_tags: {
     ...LARGE_SHOP,
     title: "the same, with one hash tag for each list",
-    shop: { departments: 10, hasHashTags: true },
+    site: () => new Shop({ departments: 10, hasHashTags: true }),
+  },
+  shop_3000: { ...CROWDED_SHOP, title: "the shop rises to 3,000 requests a second", perSecond: 3_000 },
+  shop_5000: { ...CROWDED_SHOP, title: "the shop rises to 5,000 requests a second", perSecond: 5_000 },
+  shop_10000: { ...CROWDED_SHOP, title: "the shop rises to 10,000 requests a second", perSecond: 10_000, goals: [] },
+  too_many_keys: {
+    ...ARRIVAL,
+    title: "one fixed shard gets 1.6 times the keys that it can read, for 20 s",
+    site: () => new Lists(),
+    shards: "1",
+    perSecond: 1.6 * LISTS_PER_SECOND_MAX,
+    peakSeconds: PEAK_SECONDS,
+    seconds: PEAK_SECONDS + 15,
+    goals: [
+      {
+        id: "unused_share",
+        title: "share of the capacity that serves no request",
+        most: 0.5,
+        of: (runs) => 1 - Math.min(...runs.map(({ goodput }) => goodput)) / LISTS_PER_SECOND_MAX,
+      },
+      worst("failed_p50_ms", "median time of a refusal, in milliseconds", 1_000),
+      worst("bad_until_seconds", "seconds until the last bad one", PEAK_SECONDS + 10),
+    ],
   },
 } satisfies Record<string, Part>;
 

@@ -4,7 +4,6 @@
 // run has too few of them to show how they share commits.
 
 import PRICES from "../../common/list-prices.json" with { type: "json" };
-import { RELAYS } from "../../worker/shards/relay-protocol.ts";
 import { median, sum } from "../harness/statistics.ts";
 import { markdown } from "../world/markdown.ts";
 import { SESSION_SHARE, SESSION_WRITE_SHARE } from "./application.ts";
@@ -26,7 +25,7 @@ export function pricesTable(runsOf: Readonly<Record<string, readonly Figures[]>>
     const items = [
       usual("steady_real_calls_per_second") * MILLION_SECONDS * PRICES.objectMillionRequests,
       PER_SECOND * SESSION_SHARE * SESSION_WRITE_SHARE * MILLION_SECONDS * WRITE_DOLLARS,
-      usual("shards") * SHARD_DOLLARS + usual("steady_relay_groups") * RELAYS * RELAY_DOLLARS,
+      usual("shards") * SHARD_DOLLARS + usual("steady_relays") * RELAY_DOLLARS,
     ].map((dollars) => 10 * Math.round(dollars / 10));
     return [title, ...[...items, sum(items)].map((dollars) => `$${dollars.toLocaleString("en-US")}`)];
   });
