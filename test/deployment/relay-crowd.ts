@@ -11,8 +11,9 @@ import { type Edit, releaseWith } from "../support/platform/isolate.ts";
 
 /** Two isolates are a crowd after a few calls, and remember that for an hour. With two relays, three isolates share one. */
 export const LOW_THRESHOLDS: readonly Edit[] = [
-  ["HOT_SHARE = 0.2", "HOT_SHARE = 0"],
-  ["HOT_CALLS_MIN = 12", "HOT_CALLS_MIN = 4"],
+  ["CAPACITY_SHARE = 0.7", "CAPACITY_SHARE = 0.002"],
+  ["CROWDED_QUEUE_MS = 200", "CROWDED_QUEUE_MS = 0"],
+  ["CROWDED_CALLS_MIN = 8", "CROWDED_CALLS_MIN = 4"],
   ["CROWD_QUEUE_MS = 30", "CROWD_QUEUE_MS = 0"],
   ["CROWDED_MS = 15e3", "CROWDED_MS = 36e5"],
   [`RELAYS = ${RELAYS}`, "RELAYS = 2"],
@@ -49,7 +50,7 @@ export async function untilRelayed(cluster: Cluster, round: () => Promise<unknow
     const { relayed, direct } = await edgeCallsDuring(cluster, round);
     if (relayed.length > 0 && direct.length === 0) return relayed;
   }
-  throw new Error("the key is not relayed");
+  throw new Error("the shard is not relayed");
 }
 
 /** Expects that the edges call only relays during `work`. */

@@ -7,6 +7,7 @@ import type { Entry, RowPosition } from "../../store/model/entry.ts";
 import type { Freshness, Refusal, ServedBy, ShardHeader, WriteReply } from "../../wire/protocol.ts";
 import { replicaOf } from "../host/ownership.ts";
 import type { Ports } from "../host/replica-options.ts";
+import type { ReadTime } from "../mechanisms/expiry-guard.ts";
 import { type Claim, readClaim } from "../mechanisms/lock-queue.ts";
 import type { Known, WriteResult } from "../mechanisms/pending-write.ts";
 import type { Services } from "../mechanisms/services.ts";
@@ -20,6 +21,8 @@ export interface KeyRead {
   readonly freshness: Freshness;
   /** Keys whose slots this shard must still own after all waits. Empty: the caller checks each slot as it reads. */
   readonly keys: readonly RowPosition[];
+  /** All keys that the read looks at, if `keys` has only some of them. */
+  readonly checkedKeys?: readonly RowPosition[] | undefined;
   /**
    * The locks to wait for. If the claim lists keys, the read also waits until their expiry is decided. Without a claim,
    * the read waits for neither.
@@ -81,16 +84,15 @@ export class KeyAccess {
     const pass: Answer<T | Refusal> = (level, atMs) => look(level, atMs, true);
     return barrier.serve(
       read.freshness,
-      keys,
+      read.checkedKeys ?? keys,
       read.mayPassIntentOf === undefined ? whenFree : this.#orPast(read.mayPassIntentOf, whenFree, pass),
     );
   }
 
-  /** Whether a strong read of the keys at `clockMs` would have to wait, for a lock or for the decision of an expiry. */
-  wouldWait(keys: readonly string[], clockMs: number, maxStaleMs?: number): boolean {
+  /** Whether a read of the keys at the `asked` level would have to wait, for a lock or for the decision of an expiry. */
+  wouldWait(keys: readonly string[], time: ReadTime, asked: ConsistencyLevel): boolean {
     const { expiry, locks } = this.#deps;
-    const isUndecided = keys.some((key) => expiry.isUndecided(key, { level: "strong", clockMs, maxStaleMs }));
-    return isUndecided || !locks.isFree(readClaim(keys, "strong"));
+    return keys.some((key) => expiry.isUndecided(key, time)) || !locks.isFree(readClaim(keys, asked));
   }
 
   /** Turns the result of a write into its reply. One that was not applied sends the caller to the leader or the new owner. */

@@ -5,7 +5,7 @@ import type { ReadReply } from "../../wire/protocol.ts";
 /**
  * Maximum number of bytes of values in one reply to several reads. With more, the first value would wait for the last.
  */
-const TOGETHER_BYTES_MAX = 128 * 1024;
+export const TOGETHER_BYTES_MAX = 128 * 1024;
 
 /** The replies that fit into TOGETHER_BYTES_MAX. The others are undefined. */
 export function fitting(replies: readonly (ReadReply | undefined)[]): readonly (ReadReply | undefined)[] {

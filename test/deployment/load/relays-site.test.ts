@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import type { Halo } from "../../../client/index.ts";
 import { slotOf } from "../../../routing/slots.ts";
-import { CROWDED_MS, SHARE_INTERVAL_MS } from "../../../worker/shards/crowded-keys.ts";
+import { CROWDED_MS, SHARE_INTERVAL_MS } from "../../../worker/shards/crowded-shards.ts";
 import { overloaded } from "../../simulation/call-errors.ts";
 import { isRelay, type ObjectCall, ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
 import { withCluster } from "../../support/platform/fixture.ts";

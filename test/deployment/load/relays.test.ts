@@ -11,7 +11,7 @@ import type { StepRequest } from "../../../durable/wire/transaction-step.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { PLATFORM_ERRORS } from "../../../tools/platform/profiles.ts";
 import type { ClusterView, HotKeysReply } from "../../../worker/admin/admin-schemas.ts";
-import { CROWDED_MS } from "../../../worker/shards/crowded-keys.ts";
+import { CROWDED_MS } from "../../../worker/shards/crowded-shards.ts";
 import { CALL_INTERVAL_MS } from "../../../worker/shards/relay/lanes.ts";
 import { RELAYS } from "../../../worker/shards/relay-protocol.ts";
 import { isRelay, ORIGIN, TOKEN } from "../../support/platform/deployment.ts";

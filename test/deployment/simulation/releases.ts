@@ -1,6 +1,6 @@
 // The code that a simulated deployment runs. A run has hundreds of requests and a few megabytes of data. So most runs scale
 // down the thresholds at which Halo grows, evicts, takes checkpoints, compacts and forgets recent changes.
-// Most also lower the threshold at which the reads of a key go to relays. Nothing else differs from the shipped bundle.
+// Most also lower the threshold at which the reads of a shard go to relays. Nothing else differs from the shipped bundle.
 
 import { RELAYS } from "../../../worker/shards/relay-protocol.ts";
 import { OBJECT_CALLS_PER_SECOND } from "../../support/platform/capacity.ts";
@@ -36,30 +36,28 @@ const SMALL_VALUES: readonly Edit[] = [
 
 /** The relays of a region in a run with low thresholds for crowds. An edge needs a second one if the first is slow. */
 export const FEW_RELAYS = 2;
-/** In such a run, this many calls in this second and the last make a key crowded, even from one isolate. */
-const CROWD_CALLS = 2;
+/** In such a run, a shard is crowded while it gets this many reads in two seconds, even from one isolate. */
+const CROWD_CALLS = 3;
 
-/** These edits add only the mark `crowdedKeys`. Which flows are hot, and so are shed or held back, stays the same. */
+/** These edits add only the mark `isCrowded`. Which flows are hot, and so are shed or held back, stays the same. */
 const SMALL_CROWDS: readonly Edit[] = [
   [`RELAYS = ${RELAYS}`, `RELAYS = ${FEW_RELAYS}`],
   // All isolates begin with the same relay, so that the few of a run share calls.
-  ["Math.floor(random() * RELAYS)", "0"],
+  ["Math.floor(random() * width)", "0"],
+  // Small values are set apart too.
+  ["bytes > TOGETHER_BYTES_MAX && !get", "bytes > 2e3 && !get"],
   [
-    "#isCrowd(tally) {",
-    `callsOf(name) { return (this.#current.get(name)?.calls ?? 0) + (this.#previous.get(name)?.calls ?? 0); }
-    #isCrowd(tally) {`,
-  ],
-  [
-    "#inFlow(flow, keys, request, serve) {",
-    `#inFlow(flow, keys, request, serve) {
-      const served = this.#inShippedFlow(flow, keys, request, serve);
-      const callsOf = (key) => (keys.length === 1 ? this.#flows.callsOf(flow) : this.#batchedKeys.callsOf(key));
-      const crowdedKeys = keys.map(({ key }) => key).filter((key) => callsOf(key) >= ${CROWD_CALLS});
-      if (request.hints?.isolate === undefined || crowdedKeys.length === 0) return served;
-      const withMark = (ready) => ({ ...ready, crowdedKeys });
+    "#inFlow(flow, request, serve, { calls = 1, keys = 1 } = {}) {",
+    `#readsMs = [];
+    #inFlow(flow, request, serve, size) {
+      const served = this.#inShippedFlow(flow, request, serve, size);
+      if (request.hints?.isolate === undefined) return served;
+      this.#readsMs = [this.#nowMs, ...this.#readsMs].slice(0, ${CROWD_CALLS});
+      if (!(this.#nowMs - this.#readsMs[${CROWD_CALLS - 1}] < 2e3)) return served;
+      const withMark = (ready) => ({ ...ready, isCrowded: true });
       return served instanceof Promise ? served.then(withMark) : withMark(served);
     }
-    #inShippedFlow(flow, keys, request, serve) {`,
+    #inShippedFlow(flow, request, serve, { calls = 1, keys = 1 } = {}) {`,
   ],
 ];
 

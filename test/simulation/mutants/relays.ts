@@ -6,9 +6,14 @@ export const RELAYS: readonly Mutant[] = [
   {
     name: "relay-shares-call-that-has-left",
     mistake: "a read that arrives at a relay during a call gets the result of that call",
-    file: "worker/shards/relay/relay.ts",
-    find: "const waiting = callers.filter((caller) => this.#isWaiting(caller));",
-    replace: "const waiting = [...this.#callers.values()].filter(({ lane }) => lane === sender.lane);",
+    file: "worker/shards/relay/read-lanes.ts",
+    find: "this.#answer(lane, served, batch.operations, result);",
+    replace: "this.#answer(lane, [...this.#lanesOf(lane.awaited).callersOf(lane.name)], batch.operations, result);",
+    also: {
+      file: "worker/shards/relay/lanes.ts",
+      find: "  has(name: string): boolean {",
+      replace: "  callersOf(name: string) { return this.#lanes.get(name) ?? []; }\n  has(name: string): boolean {",
+    },
     deployment: { workloads: ["hits"], faults: [] },
   },
 ];

@@ -10,13 +10,15 @@ export const KEY_COST = 0.04;
 const KEYS_PER_REQUEST = 2;
 
 /** The fields by which a message names its keys and its lane. */
-export interface Message extends Partial<Pick<ReadRequest, "level" | "key">> {
+export interface Message extends Partial<Pick<ReadRequest, "to" | "level" | "key" | "boundMs">> {
   readonly operations?: readonly unknown[];
   readonly keys?: readonly unknown[];
   readonly read?: Message;
+  readonly requests?: readonly Message[];
+  readonly width?: number;
 }
 
-/** Returns the requests of a call. A call without a packed argument counts as one request for one key. */
+/** Returns the messages of a call. A call without a packed argument counts as one request for one key. */
 export function messagesOf(call: QueuedCall | undefined): readonly Message[] {
   const packed = call?.args.find((arg): arg is Packed => typeof Object(arg).text === "string");
   return packed === undefined ? [{}] : [unpack<Message | Message[]>(packed)].flat();
@@ -29,6 +31,8 @@ export function keysOf(messages: readonly Message[]): number {
 }
 
 /** The cost of one call of an edge, to a relay or to a replica. */
-export function costOf(messages: readonly Message[], isToRelay: boolean): number {
-  return 1 + KEY_COST * (keysOf(messages) - 1 + (isToRelay ? KEYS_PER_REQUEST * (messages.length - 1) : 0));
+export function costOf(messages: readonly Message[]): number {
+  const requests = messages[0]?.requests;
+  const keys = requests === undefined ? keysOf(messages) : keysOf(requests) + KEYS_PER_REQUEST * (requests.length - 1);
+  return 1 + KEY_COST * (keys - 1);
 }

@@ -19,6 +19,11 @@ export interface ReplicaOrderDeps {
   readonly balancer: LoadBalancer;
   /** Balance policies of single requests and namespaces; absent: `balancer` decides for all. */
   readonly policies?: BalancePolicies | undefined;
+  /**
+   * Set for a relay, which calls many times a second. It takes a measured queue to drain meanwhile, and so returns to a replica
+   * that it has left. An edge calls too rarely for that: each of its reads would go to the nearest replica again.
+   */
+  readonly callsOften?: boolean | undefined;
   /** Returns a random number in [0, 1). */
   random(): number;
 }
@@ -72,8 +77,10 @@ export class ReplicaOrder {
     const all = near?.isUsable(nowMs) === true ? [near.member, ...voters] : voters;
     if (all.every((member) => member.queueMs(nowMs) <= SHORT_QUEUE_MS)) return all;
     // A replica that hangs sends no reply, so it never has a measured queue. Only pings probe it now.
-    const queueOf = (member: GroupMember) =>
-      member.breaker.state(nowMs) === "closed" ? Math.max(SHORT_QUEUE_MS, member.queueMs(nowMs)) : Number.MAX_VALUE;
+    const queueOf = (member: GroupMember) => {
+      if (member.breaker.state(nowMs) !== "closed") return Number.MAX_VALUE;
+      return Math.max(SHORT_QUEUE_MS, member.queueMs(nowMs) - (this.#deps.callsOften ? member.queueAgeMs(nowMs) : 0));
+    };
     return all.sort((one, other) => queueOf(one) - queueOf(other));
   }
 

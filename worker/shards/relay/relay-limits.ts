@@ -1,52 +1,41 @@
-// Pure. The limits on what a relay holds. A request beyond them is declined, and its edge calls the shard itself.
+// Pure. The limits on what a relay holds and sends.
 
 import { namespaceOf } from "../../../common/keys/keyspace.ts";
 import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
-import type { RelayedOperation } from "../relay-protocol.ts";
-import { CALL_INTERVAL_MS } from "./lanes.ts";
+import { type RelayedOperation, targetsOf } from "../relay-protocol.ts";
+import { TURN_MS_MIN } from "./width.ts";
 
-/**
- * The most lanes that new requests may open, and the share of one tenant. A key has one for its fills, and one for each
- * level at which it is read. Spare lanes do not count, because each waiting request enters at most one.
- */
-export const LANES_MAX = 256;
-export const LANES_OF_TENANT_MAX = LANES_MAX / 2;
-/** The most requests that wait, and the shares of one tenant and of each of its isolates. An isolate has about one for a key. */
-export const WAITING_MAX = 4_096;
-export const WAITING_OF_TENANT_MAX = WAITING_MAX / 2;
-export const WAITING_OF_ISOLATE_MAX = 256;
-/** The most bytes of the requests that wait. A usual one has less than a kilobyte. */
-export const WAITING_BYTES_MAX = 4 * 1024 * 1024;
-/** The most bytes of values in the replies of one `CALL_INTERVAL_MS`. The platform copies the value for each reply. */
+/** The most bytes of the requests that wait, and the shares of one tenant and of each of its isolates. */
+export const WAITING_BYTES_MAX = 16 * 1024 * 1024;
+export const BYTES_OF_TENANT_MAX = WAITING_BYTES_MAX / 2;
+export const BYTES_OF_ISOLATE_MAX = WAITING_BYTES_MAX / 8;
+/** What a waiting request takes beyond its text. */
+export const CALLER_BYTES = 1_024;
+/** The most bytes of values in the replies of one `TURN_MS_MIN`. The platform copies the value for each reply. */
 export const REPLY_BYTES_MAX = 8 * VALUE_BYTES_MAX;
 
 /** Names the share that a request uses: that of its token if it names one, and otherwise that of its namespace. */
-export function tenantOf({ read, fill }: RelayedOperation): string {
-  return fill?.owner === undefined ? `namespace ${namespaceOf((read ?? fill).key)}` : `token ${fill.owner}`;
-}
-
-/** Whether the tenant may open a further lane. `openers`: the tenant that has opened each of the present ones. */
-export function mayOpenLane(tenant: string, openers: readonly string[]): boolean {
-  return openers.length < LANES_MAX && openers.filter((opener) => opener === tenant).length < LANES_OF_TENANT_MAX;
+export function tenantOf(operation: RelayedOperation): string {
+  const owner = operation.fill?.owner;
+  return owner === undefined ? `namespace ${namespaceOf(targetsOf(operation)[0]?.key ?? "")}` : `token ${owner}`;
 }
 
 export class RelayLimits {
-  /** The waiting requests, by the name of each limit that they count against. */
+  /** The bytes of the waiting requests, by the name of each limit that they count against. */
   readonly #waiting = new Map<string, number>();
-  #waitingBytes = 0;
   #replies = { sinceMs: Number.NEGATIVE_INFINITY, bytes: 0 };
 
-  /** Counts a request as waiting, and returns the function that ends its wait. Returns undefined beyond a limit. */
-  tryEnter(tenant: string, isolate: string, bytes: number): (() => void) | undefined {
+  /** Counts a request as waiting, and returns the function that ends its wait. Returns undefined once a limit is reached. */
+  tryEnter(tenant: string, isolate: string, textBytes: number): (() => void) | undefined {
     const limits = new Map([
-      ["all", WAITING_MAX],
-      [tenant, WAITING_OF_TENANT_MAX],
-      [`isolate ${isolate} ${tenant}`, WAITING_OF_ISOLATE_MAX],
+      ["all", WAITING_BYTES_MAX],
+      [tenant, BYTES_OF_TENANT_MAX],
+      [`isolate ${isolate} ${tenant}`, BYTES_OF_ISOLATE_MAX],
     ]);
-    const isFull = [...limits].some(([name, most]) => (this.#waiting.get(name) ?? 0) >= most);
-    if (isFull || this.#waitingBytes + bytes > WAITING_BYTES_MAX) return undefined;
-    this.#add(limits.keys(), 1, bytes);
-    return () => this.#add(limits.keys(), -1, -bytes);
+    if ([...limits].some(([name, most]) => (this.#waiting.get(name) ?? 0) >= most)) return undefined;
+    const bytes = CALLER_BYTES + Math.ceil(textBytes);
+    this.#add(limits.keys(), bytes);
+    return () => this.#add(limits.keys(), -bytes);
   }
 
   /**
@@ -55,7 +44,7 @@ export class RelayLimits {
    * starve the other keys. The first reply from a call always leaves.
    */
   beginReplies(nowMs: number): (bytes: number) => boolean {
-    if (Math.abs(nowMs - this.#replies.sinceMs) >= CALL_INTERVAL_MS) this.#replies = { sinceMs: nowMs, bytes: 0 };
+    if (Math.abs(nowMs - this.#replies.sinceMs) >= TURN_MS_MIN) this.#replies = { sinceMs: nowMs, bytes: 0 };
     const shareBytes = (REPLY_BYTES_MAX - this.#replies.bytes) / 2;
     let ownBytes = 0;
     return (bytes) => {
@@ -66,12 +55,11 @@ export class RelayLimits {
     };
   }
 
-  #add(names: Iterable<string>, requests: number, bytes: number): void {
+  #add(names: Iterable<string>, bytes: number): void {
     for (const name of names) {
-      const waiting = (this.#waiting.get(name) ?? 0) + requests;
+      const waiting = (this.#waiting.get(name) ?? 0) + bytes;
       if (waiting === 0) this.#waiting.delete(name);
       else this.#waiting.set(name, waiting);
     }
-    this.#waitingBytes += bytes;
   }
 }

@@ -11,6 +11,8 @@ export const RELAY_COUNTS = [
   "shared relayed read",
   "shared relayed fill",
   "relayed get of a batch",
+  "relayed read of several keys",
+  "relayed key set apart",
 ] as const;
 
 /** Begins the name of an absent key that only batches read. A relay cannot tell their gets from other reads. */
@@ -36,6 +38,8 @@ export function watchRelays(world: World): void {
     const kind = text.includes('"leaseMs":') ? "fill" : "read";
     if (requests > 0) world.count(`relayed ${kind}`);
     if (requests > 0 && text.includes(BATCHED_PREFIX)) world.count("relayed get of a batch");
+    if (text.split('"readers":').length > 2) world.count("relayed read of several keys");
+    if (text.includes('"isAwaited":true')) world.count("relayed key set apart");
     if (requests > 1) world.count(`shared relayed ${kind}`);
   });
   world.onCommit.add(({ object, changes }) => {

@@ -151,7 +151,7 @@ class Hits implements Workload {
     const writer = world.edges.find(({ region }) => region === this.#space.home) ?? world.edges[0];
     const method = random.chance(0.3) ? "getMany" : undefined;
     const read = (edge: Edge) => this.#request(edge, (visit) => this.#read(visit, key, "strong", method));
-    // Both isolates learn that the key is crowded.
+    // Both isolates learn that the shard is crowded.
     for (const edge of [reader, neighbour, reader]) await read(edge);
     let isWritten = false;
     const keepReading = async () => {

@@ -4,12 +4,12 @@ import { expect, test } from "vitest";
 import {
   CROWDED_KEYS_MAX,
   CROWDED_MS,
-  CrowdedKeys,
+  CrowdedShards,
   SHARE_INTERVAL_MS,
-} from "../../../../worker/shards/crowded-keys.ts";
+} from "../../../../worker/shards/crowded-shards.ts";
 
 test("race: the edge's own marks of an outage displace no mark of a replica, and are not shared", () => {
-  const crowded = new CrowdedKeys();
+  const crowded = new CrowdedShards();
   crowded.note(["k"], 0);
   for (let at = 0; at <= CROWDED_KEYS_MAX; at++) crowded.noteCongestion("strong", `${at}`, 1);
   expect(["k", "0", "1"].map((key) => crowded.has("strong", key, 2))).toEqual([true, false, true]);
@@ -19,13 +19,13 @@ test("race: the edge's own marks of an outage displace no mark of a replica, and
 test("an isolate shares its marks at most once in SHARE_INTERVAL_MS, also if they are new", () => {
   const shared: string[] = [];
   let nowMs = 0;
-  const crowded: CrowdedKeys = new CrowdedKeys(() => shared.push(crowded.marksAt(nowMs).join(" ")));
+  const crowded: CrowdedShards = new CrowdedShards(() => shared.push(crowded.marksAt(nowMs).join(" ")));
   for (nowMs of [0, SHARE_INTERVAL_MS - 1, SHARE_INTERVAL_MS]) crowded.note([`k${nowMs}`], nowMs);
   expect(shared).toEqual(["k0,0", "k0,0 k4999,4999 k5000,5000"]);
 });
 
 test("an adopted mark ends when its original does, and replaces no newer one", () => {
-  const [first, second] = [new CrowdedKeys(), new CrowdedKeys()];
+  const [first, second] = [new CrowdedShards(), new CrowdedShards()];
   first.note(["old", "renewed"], 0);
   second.note(["renewed"], 1_000);
   second.adopt(first.marksAt(CROWDED_MS - 1));

@@ -4,7 +4,7 @@ import { CallCounts } from "../../../../worker/shards/call-counts.ts";
 import { RelayedRequests } from "../../../../worker/shards/client/relayed-requests.ts";
 import { SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/client/shard-client.ts";
 import type { ShardRequests } from "../../../../worker/shards/client/shard-requests.ts";
-import { CrowdedKeys } from "../../../../worker/shards/crowded-keys.ts";
+import { CrowdedShards } from "../../../../worker/shards/crowded-shards.ts";
 import type { ClientRead, FillOptions } from "../../../../worker/shards/operations.ts";
 import type { RelayedResult, RelayNumber, RelayReply, RelayRequest } from "../../../../worker/shards/relay-protocol.ts";
 import { createWorld } from "../fake-world.ts";
@@ -17,7 +17,7 @@ export function createEdge(times = SHARD_CLIENT_DEFAULTS) {
   const asked: (RelayNumber & { request: RelayRequest; end(reply: RelayReply | Error): void })[] = [];
   /** `skewMs` also lets time pass without the timers, as for requests that have ended early. */
   const world = { skewMs: 0, random: 0 };
-  const [counts, crowded, now] = [new CallCounts(), new CrowdedKeys(), () => clock.nowMs + world.skewMs];
+  const [counts, crowded, now] = [new CallCounts(), new CrowdedShards(), () => clock.nowMs + world.skewMs];
   const maybeInstall = (document: unknown) => topology.maybeInstall(document);
   const withDeadline = (deadlineMs: number) => scriptedRequests(direct, deadlineMs);
   /** The leases that the edge has offered for release, each with the result of its fill. */

@@ -5,7 +5,7 @@ import { systemKey } from "../../../../common/keys/keyspace.ts";
 import { AVOID_MS, CHOICE_MS, HANG_MS, SLOW_MS } from "../../../../worker/shards/client/relay-choice.ts";
 import { CONGESTED_MS } from "../../../../worker/shards/client/relayed-requests.ts";
 import { SHARD_CLIENT_DEFAULTS as times } from "../../../../worker/shards/client/shard-client.ts";
-import { CROWDED_MS } from "../../../../worker/shards/crowded-keys.ts";
+import { CROWDED_MS } from "../../../../worker/shards/crowded-shards.ts";
 import { isUnderstood, RELAYS, type RelayReply } from "../../../../worker/shards/relay-protocol.ts";
 import { TIMED_OUT } from "../../../../worker/shards/shard-answers.ts";
 import { connectionLost, from } from "../fake-world.ts";

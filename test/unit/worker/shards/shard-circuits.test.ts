@@ -5,7 +5,7 @@ import { systemKey } from "../../../../common/keys/keyspace.ts";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
 import { PROBE_MS, ShardCircuits, SLOW_MS } from "../../../../worker/shards/client/shard-circuits.ts";
 import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
-import { CrowdedKeys } from "../../../../worker/shards/crowded-keys.ts";
+import { CrowdedShards } from "../../../../worker/shards/crowded-shards.ts";
 import { target } from "../../../simulation/transactions/requests.ts";
 import { CLUSTER, createWorld, from, readOk, type ScriptedPort } from "../fake-world.ts";
 
@@ -62,7 +62,7 @@ test("a batch still serves the keys of other shards", async () => {
 
 test("race: a batch and a probe that wait for relays open only the circuit of the crowded keys", async () => {
   const relays = { ask: () => new Promise<never>(() => {}), isolate: () => "edge" };
-  const world = { ...createWorld(buildTopology({ ...CLUSTER, shards: 1 })), crowded: new CrowdedKeys(), relays };
+  const world = { ...createWorld(buildTopology({ ...CLUSTER, shards: 1 })), crowded: new CrowdedShards(), relays };
   const [crowded, other] = [target("crowded"), target("other")];
   world.crowded.note([crowded.key, systemKey("lock", "", "probe 0")], world.now());
   world.port.onRead = () => OK;

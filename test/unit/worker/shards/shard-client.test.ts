@@ -12,7 +12,7 @@ import {
   type ShardClientOptions,
   TOPOLOGY_READ_INTERVAL_MS,
 } from "../../../../worker/shards/client/shard-client.ts";
-import { CrowdedKeys } from "../../../../worker/shards/crowded-keys.ts";
+import { CrowdedShards } from "../../../../worker/shards/crowded-shards.ts";
 import { STALLED_SIZE } from "../../../../worker/shards/limit/window.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import type { ReplicaPort } from "../../../../worker/shards/ports.ts";
@@ -698,7 +698,7 @@ describe("a topology that has moved on", () => {
   it("race: is installed before the marks of the same reply are shared with the topology", async () => {
     const world = createWorld(older);
     const epochs: number[] = [];
-    const crowded = new CrowdedKeys(() => epochs.push(world.topology.view.epoch));
+    const crowded = new CrowdedShards(() => epochs.push(world.topology.view.epoch));
     const refusal = { status: "wrong_owner", topology: newer, crowdedKeys: [KEY] } as const;
     world.port.onRead = ({ shard }) => (shard === 0 ? refusal : readOk(from(0, "leader", 1, 1, 1)));
     await createShardClient({ ...world, crowded }).read(STRONG);

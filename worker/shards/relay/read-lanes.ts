@@ -1,0 +1,150 @@
+// Serves a relay's reads. A lane is a shard and a level, and its call is one batch with the keys of its callers. Platform-free.
+//
+// A replica sets apart each key that would hold up the others. Its callers move to a lane whose calls await that key.
+
+import { countsAsHit } from "../../../common/keys/count-label.ts";
+import { VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
+import type { BatchOk } from "../../../durable/wire/protocol.ts";
+import { movingShardsOf } from "../../../routing/topology/edge-topology.ts";
+import type { TopologyView } from "../../../routing/topology/topology-view.ts";
+import type { RelayedRead } from "../relay-protocol.ts";
+import { type Caller, callFor, DECLINED, passOn, type ShardAccess } from "./caller.ts";
+import { Lanes, type LanesDeps } from "./lanes.ts";
+import { isSetApart, itemsOf, laneOf, mergedBatch, nearCacheFieldsOf } from "./merging.ts";
+import type { RelayLimits } from "./relay-limits.ts";
+import { Backlog, planTurn } from "./turn.ts";
+import { keysPerTurnOf, turnMsOf } from "./width.ts";
+
+/** The most bytes of values in the reply to one call. Many lanes share the relay's memory. */
+export const MERGED_BYTES_MAX = 4 * VALUE_BYTES_MAX;
+
+export interface Reader extends Caller {
+  readonly read: RelayedRead;
+  /** Called when it moves to a lane for keys that are set apart, in which it may wait long. */
+  onSetApart(): void;
+}
+
+interface ReadLanesDeps extends ShardAccess, Pick<LanesDeps, "onError"> {
+  readonly limits: RelayLimits;
+  width(): number;
+}
+
+interface Lane {
+  readonly name: string;
+  /** The keys that all its callers need, and that were set apart. */
+  readonly awaited: readonly string[];
+  readonly backlog: Backlog;
+}
+
+export class ReadLanes {
+  readonly #deps: ReadLanesDeps;
+  readonly #main: Lanes<Reader>;
+  /** They do not lengthen the turn, so that large or locked keys slow down no others. */
+  readonly #apart: Lanes<Reader>;
+
+  constructor(deps: ReadLanesDeps) {
+    const { timers, now } = deps.context;
+    const lanesDeps = { timers, now, onError: deps.onError, turnMs: () => turnMsOf(deps.width(), this.#main.size) };
+    this.#deps = deps;
+    this.#main = new Lanes(lanesDeps);
+    this.#apart = new Lanes(lanesDeps);
+  }
+
+  add(reader: Reader): void {
+    const { read } = reader;
+    // Saves the call that would only set the key apart again.
+    const known =
+      this.#apart.size === 0 ? undefined : read.keys.find(({ key }) => this.#apart.has(nameOf(read, [key])));
+    this.#enter(reader, known === undefined ? [] : [known.key]);
+  }
+
+  #enter(reader: Reader, awaited: readonly string[]): void {
+    const name = nameOf(reader.read, awaited);
+    if (awaited.length > 0) reader.onSetApart();
+    this.#lanesOf(awaited).add(name, reader, () => {
+      const lane = { name, awaited, backlog: new Backlog() };
+      return (callers, leftMs) => this.#call(lane, callers, leftMs);
+    });
+  }
+
+  #lanesOf(awaited: readonly string[]): Lanes<Reader> {
+    return awaited.length === 0 ? this.#main : this.#apart;
+  }
+
+  async #call(lane: Lane, all: readonly Reader[], leftMs: number): Promise<void> {
+    const { context, topology, width } = this.#deps;
+    const { view } = topology;
+    for (const reader of all) if (!isRoutedBy(view, reader)) reader.answer(DECLINED);
+    const { served, behind } = planTurn(
+      all.filter(({ isWaiting }) => isWaiting),
+      keysPerTurnOf(width()),
+    );
+    if (lane.backlog.note(behind.length, leftMs))
+      for (const reader of behind)
+        reader.answer({ status: "overloaded", retryAfterMs: context.times.overloadedRetryAfterMs });
+    const [sender, ...others] = served;
+    if (sender === undefined) return;
+    const batch = mergedBatch([sender, ...others], lane.awaited);
+    const { requests, options } = callFor(this.#deps, served, leftMs);
+    const { shard } = sender.read;
+    const result = await requests.batch(
+      shard,
+      view,
+      batch.operations,
+      { ...batch.options, ...options },
+      MERGED_BYTES_MAX,
+    );
+    // After a change of the owners, the next turn finds out who still belongs to this lane.
+    if (result.status === "unknown" || (result.status === "unavailable" && topology.view !== view)) return;
+    if (result.status === "ok") this.#answer(lane, served, batch.operations, result);
+    else for (const reader of served) passOn(result, reader, reader === sender);
+  }
+
+  #answer(
+    lane: Lane,
+    readers: readonly Reader[],
+    operations: readonly { readonly key: string }[],
+    result: BatchOk,
+  ): void {
+    const { context, limits, topology } = this.#deps;
+    topology.maybeMove(
+      result.items.flatMap((item) => (item.kind === "not_done" && typeof item.moved === "object" ? item.moved : [])),
+    );
+    const found = new Map(operations.map(({ key }, at) => [key, result.items[at]]));
+    const mayReply = limits.beginReplies(context.now());
+    for (const reader of readers.filter(({ isWaiting }) => isWaiting)) {
+      const { read } = reader;
+      const apart = read.keys.flatMap(({ key }) => (isSetApart(found.get(key)) ? key : []));
+      if (apart.length > 0) {
+        this.#lanesOf(lane.awaited).remove(lane.name, reader);
+        this.#enter(reader, [...new Set([...lane.awaited, ...apart])].sort());
+        continue;
+      }
+      const own = itemsOf(read, found);
+      // The first reader had the whole reply to itself, so its values would fit into no later one either.
+      if (own === undefined && reader === readers[0]) reader.answer(DECLINED);
+      if (own === undefined || !mayReply(own.bytes)) continue;
+      for (const [at, { key }] of read.keys.entries()) {
+        const [item, shared] = [own.items[at], found.get(key)];
+        if (item?.kind !== "entry" || shared?.kind !== "entry") continue;
+        // The edge counts its weaker reads itself.
+        if (read.level === "strong") context.counts.unreported.note(key, countsAsHit(item.entry, read.countLabel));
+        // Only one reader extends a sliding lifetime. Otherwise each would send a write.
+        if (shared.entry?.isAccessDue)
+          found.set(key, { ...shared, entry: { ...shared.entry, isAccessDue: undefined } });
+      }
+      reader.answer({ ...result, ...nearCacheFieldsOf(read, result), items: own.items });
+    }
+  }
+}
+
+function nameOf(read: RelayedRead, awaited: readonly string[]): string {
+  return `${laneOf(read)} ${JSON.stringify(awaited)}`;
+}
+
+/** Whether the reader's edge has chosen the right shard. Only the shard's log decides that for slots that are moving. */
+function isRoutedBy(view: TopologyView, { read: { shard, keys }, epoch }: Reader): boolean {
+  if (keys.every(({ slot }) => view.ownerOf(slot).shard === shard)) return true;
+  const { sources, targets } = movingShardsOf(view.topology);
+  return epoch === view.epoch && (sources.includes(shard) || targets.includes(shard));
+}
