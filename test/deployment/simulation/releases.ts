@@ -2,6 +2,7 @@
 // down the thresholds at which Halo grows, evicts, takes checkpoints, compacts and forgets recent changes.
 // Most also lower the threshold at which the reads of a shard go to relays. Nothing else differs from the shipped bundle.
 
+import { CROWDED_MS } from "../../../worker/shards/crowded-shards.ts";
 import { RELAYS } from "../../../worker/shards/relay-protocol.ts";
 import { OBJECT_CALLS_PER_SECOND } from "../../support/platform/capacity.ts";
 import { type Edit, type Release, releaseWith, THIS_RELEASE } from "../../support/platform/isolate.ts";
@@ -38,6 +39,12 @@ const SMALL_VALUES: readonly Edit[] = [
 export const FEW_RELAYS = 2;
 /** In such a run, a shard is crowded while it gets this many reads in two seconds, even from one isolate. */
 const CROWD_CALLS = 3;
+/**
+ * Replicas mark their shards only at the start of each period. Otherwise the first mark would be renewed until the traffic
+ * ends. This way about a third of the reads are direct, and edges enter and leave the funnel under faults.
+ */
+const MARKING_MS = 10_000;
+const MARKING_PERIOD_MS = 2 * MARKING_MS + CROWDED_MS;
 
 /** These edits add only the mark `isCrowded`. Which flows are hot, and so are shed or held back, stays the same. */
 const SMALL_CROWDS: readonly Edit[] = [
@@ -51,7 +58,7 @@ const SMALL_CROWDS: readonly Edit[] = [
     `#readsMs = [];
     #inFlow(flow, request, serve, size) {
       const served = this.#inShippedFlow(flow, request, serve, size);
-      if (request.hints?.isolate === undefined) return served;
+      if (request.hints?.isolate === undefined || this.#nowMs % ${MARKING_PERIOD_MS} >= ${MARKING_MS}) return served;
       this.#readsMs = [this.#nowMs, ...this.#readsMs].slice(0, ${CROWD_CALLS});
       if (!(this.#nowMs - this.#readsMs[${CROWD_CALLS - 1}] < 2e3)) return served;
       const withMark = (ready) => ({ ...ready, isCrowded: true });

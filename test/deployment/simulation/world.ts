@@ -45,7 +45,7 @@ export class World {
   readonly edges: [Edge, ...Edge[]];
   /** See releases.ts. */
   readonly isScaledDown: boolean;
-  /** Whether a few calls send the reads of a key to relays. See releases.ts. */
+  /** Whether a few calls send the reads of a shard to relays. See releases.ts. */
   readonly hasSmallCrowds: boolean;
   /** Whether large values and the reserves of a budget are scaled down too. See releases.ts. A workload may set this. */
   hasSmallValues = false;

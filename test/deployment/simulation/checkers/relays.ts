@@ -4,8 +4,9 @@
 import { isRelay } from "../../../support/platform/deployment.ts";
 import type { World } from "../world.ts";
 
-/** The calls from relays to shards. A shared one is the first for several requests. The gate's batch needs each kind. */
+/** The calls of readers to shards. A shared one is the first for several requests. The gate's batch needs each kind. */
 export const RELAY_COUNTS = [
+  "direct read between marks",
   "relayed read",
   "relayed fill",
   "shared relayed read",
@@ -25,6 +26,10 @@ export function watchRelays(world: World): void {
   const askedMs = new Map<string, number>();
   world.onCall.add(({ from, to, method, args }) => {
     if (method === "relay") askedMs.set(to, world.nowMs);
+    const text = args.map((arg) => Object(arg).text ?? "").join();
+    // Only the requests that could have gone to a relay name their isolate.
+    const isDirect = !isRelay(from) && !isRelay(to) && text.includes('"isolate":');
+    if (isDirect && world.hasSmallCrowds && askedMs.size > 0) world.count("direct read between marks");
     if (!isRelay(from)) return;
     const idleMs = Math.round(world.nowMs - (askedMs.get(from) ?? 0));
     if (idleMs > BUSY_MS_MAX)
@@ -33,7 +38,6 @@ export function watchRelays(world: World): void {
         "a relay is never idle",
         `${from} calls ${to} ${idleMs} ms after its last request`,
       );
-    const text = args.map((arg) => Object(arg).text ?? "").join();
     const requests = Number(/"relayedReads":(\d+)/.exec(text)?.[1] ?? 0);
     const kind = text.includes('"leaseMs":') ? "fill" : "read";
     if (requests > 0) world.count(`relayed ${kind}`);
