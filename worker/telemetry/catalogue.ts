@@ -78,7 +78,7 @@ export const METRICS = {
     "Hits and misses, including those that edges have reported",
   ),
   halo_replica_near_cache_hits_total: counter([...REPLICA, "tier"], "Local hits that edges have reported"),
-  halo_replica_relayed_reads_total: counter(REPLICA, "Reads and fills that came through relays"),
+  halo_replica_relayed_reads_total: counter(REPLICA, "Keys that were read or filled through relays"),
   halo_replica_mutations_total: counter(REPLICA, "Mutations applied"),
   halo_replica_batches_total: counter(REPLICA, "Batches proposed"),
   halo_replica_batch_size: histogram(REPLICA, "Mutations per batch"),

@@ -26,7 +26,7 @@ const NO_COUNTS = {
   /** Number of reads that edges answered from their near caches, as far as edges have reported them. */
   reads_in_isolate: 0,
   reads_in_data_centre: 0,
-  /** Number of reads and fills for which relays have called. */
+  /** Number of reads and fills for which relays have called. Each key of a batch counts. */
   reads_relayed: 0,
   /** Number of calls that edges made for clients. The Workers got at least as many requests. */
   client_requests: 0,
