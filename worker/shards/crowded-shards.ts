@@ -1,5 +1,6 @@
 // Pure. The shards whose reads go to relays, and the number of those relays (README.md#the-funnel).
 
+import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import { RELAYS, RELAYS_MAX } from "./relay-protocol.ts";
 
 /** How long a mark counts. It spans the pause between two calls of an isolate whose near cache serves most reads. */
@@ -14,8 +15,8 @@ export type Mark = readonly [name: string, markedMs: number];
 
 export class CrowdedShards {
   readonly #marks = new Map<string, number>();
-  /** By shard: when it last failed a read. The cause may be this isolate's own network, so no other isolate learns of it. */
-  readonly #failedMs = new Map<number, number>();
+  /** By shard and level: when a read last failed. The cause may be this isolate's own network, so no other isolate learns of it. */
+  readonly #failedMs = new Map<string, number>();
   readonly #share: (() => void) | undefined;
   #sharedMs = Number.NEGATIVE_INFINITY;
   #hasNewMark = false;
@@ -33,13 +34,13 @@ export class CrowdedShards {
    * Notes that a read was refused as overloaded, or got no answer. A long queue may have kept the mark from arriving. A mark
    * that expired now would send all isolates to the shard.
    */
-  noteFailure(shard: number, nowMs: number): void {
+  noteFailure(shard: number, level: ConsistencyLevel, nowMs: number): void {
     if (this.has(shard, nowMs)) this.note(shard, nowMs);
-    else this.#failedMs.set(shard, nowMs);
+    else this.#failedMs.set(`${shard} ${level}`, nowMs);
   }
 
-  hasFailed(shard: number, nowMs: number): boolean {
-    return counts(this.#failedMs.get(shard), nowMs);
+  hasFailed(shard: number, level: ConsistencyLevel, nowMs: number): boolean {
+    return counts(this.#failedMs.get(`${shard} ${level}`), nowMs);
   }
 
   /** Notes how many relays a relay has found necessary. */

@@ -49,7 +49,8 @@ export class RelayCalls {
   readonly #choice: RelayChoice;
   /** By relay. */
   readonly #batchers = new Map<number, RequestBatcher<RelayRequest, RelayReply>>();
-  #serial = 0;
+  /** Starts at random, because an isolate may have several clients, and a relay must not confuse their requests. */
+  #serial: number | undefined;
 
   constructor(deps: RelayCallsDeps) {
     this.#deps = deps;
@@ -97,7 +98,8 @@ export class RelayCalls {
     const { now, timers } = context;
     const [{ view }, sentMs, deadlineMs] = [topology, now(), left.waitMs + left.deadlineMs];
     this.#choice.noteRequest(relay, sentMs, dueAfterMs(left.waitMs));
-    const request = { ...operation, serial: ++this.#serial, epoch: view.epoch, sentMs, deadlineMs, isRepeated };
+    this.#serial = (this.#serial ?? Math.floor(context.random() * 2 ** 52)) + 1;
+    const request = { ...operation, serial: this.#serial, epoch: view.epoch, sentMs, deadlineMs, isRepeated };
     const answer = this.#replyTo(relay, request).then(({ result, moved = [] }) => {
       topology.maybeMove(moved);
       this.#choice.noteAnswer(relay, sentMs, now());

@@ -21,6 +21,9 @@ import { turnMsOf } from "./width.ts";
  * that lease to expire.
  */
 export const FRESH_MS = 1_000;
+/** Polling prolongs the wait of a lane's only caller by at most this share, and by at most this time. */
+const POLL_SHARE = 0.5;
+const POLL_MS_MAX = FRESH_MS / 2;
 
 interface Filler extends Caller {
   readonly fill: RelayedFill;
@@ -42,7 +45,15 @@ export class FillLanes {
   constructor(deps: FillLanesDeps) {
     const { timers, now } = deps.context;
     this.#deps = deps;
-    this.#lanes = new Lanes({ timers, now, onError: deps.onError, turnMs: () => turnMsOf(deps.width(), 1) });
+    this.#lanes = new Lanes({ timers, now, onError: deps.onError, turnMs: (callers) => this.#turnMs(callers) });
+  }
+
+  /** A few callers that have waited long poll less often. At the leader, each would have cost only one call. */
+  #turnMs(callers: readonly Filler[]): number {
+    const { context, width } = this.#deps;
+    const waitedMs = callers[0]?.hasWaited ? context.now() - callers[0].arrivedMs : 0;
+    const pollMs = Math.min(POLL_MS_MAX, (POLL_SHARE * waitedMs) / Math.max(1, callers.length));
+    return Math.max(pollMs, turnMsOf(width(), 1));
   }
 
   add(caller: Caller, fill: RelayedFill): void {

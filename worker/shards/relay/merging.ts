@@ -96,6 +96,14 @@ export function itemsOf(read: RelayedRead, found: ReadonlyMap<string, BatchItem 
   return { items, bytes };
 }
 
+/** The bytes of the read's values, including those that the merged reply has left out. */
+export function bytesOf({ keys }: RelayedRead, found: ReadonlyMap<string, BatchItem | undefined>): number {
+  return keys.reduce((sum, { key }) => {
+    const item = found.get(key);
+    return sum + (item?.kind === "left_out" ? item.size : item?.kind === "entry" ? shownBytes(item.entry ?? {}) : 0);
+  }, 0);
+}
+
 /** Returns what this read has asked for of the fields for near caches. Another caller may have needed a longer list. */
 export function nearCacheFieldsOf(
   { nearCache }: RelayedRead,

@@ -10,13 +10,17 @@ import type { TopologyView } from "../../../routing/topology/topology-view.ts";
 import type { RelayedRead } from "../relay-protocol.ts";
 import { type Caller, callFor, DECLINED, passOn, type ShardAccess } from "./caller.ts";
 import { Lanes, type LanesDeps } from "./lanes.ts";
-import { isSetApart, itemsOf, laneOf, mergedBatch, nearCacheFieldsOf } from "./merging.ts";
+import { bytesOf, isSetApart, itemsOf, laneOf, mergedBatch, nearCacheFieldsOf } from "./merging.ts";
 import type { RelayLimits } from "./relay-limits.ts";
 import { Backlog, planTurn } from "./turn.ts";
 import { keysPerTurnOf, turnMsOf } from "./width.ts";
 
 /** The most bytes of values in the reply to one call. Many lanes share the relay's memory. */
 export const MERGED_BYTES_MAX = 4 * VALUE_BYTES_MAX;
+/** Each may have a large value in flight. Beyond this number, their readers go to the shard, where they share nothing either. */
+export const APART_LANES_MAX = 32;
+/** A shard and level lengthen the turn for this long after their last call. */
+const ACTIVE_MS = 1_000;
 
 export interface Reader extends Caller {
   readonly read: RelayedRead;
@@ -34,35 +38,44 @@ interface Lane {
   /** The keys that all its callers need, and that were set apart. */
   readonly awaited: readonly string[];
   readonly backlog: Backlog;
+  /** The readers of the last call that still wait, because of the limits on bytes. */
+  unanswered: number;
 }
 
 export class ReadLanes {
   readonly #deps: ReadLanesDeps;
   readonly #main: Lanes<Reader>;
-  /** They do not lengthen the turn, so that large or locked keys slow down no others. */
   readonly #apart: Lanes<Reader>;
+  /** By shard and level: the time of the last call. Their other lanes do not count, because one tenant can open any number. */
+  readonly #calledMs = new Map<string, number>();
 
   constructor(deps: ReadLanesDeps) {
     const { timers, now } = deps.context;
-    const lanesDeps = { timers, now, onError: deps.onError, turnMs: () => turnMsOf(deps.width(), this.#main.size) };
+    const lanesDeps = { timers, now, onError: deps.onError, turnMs: () => turnMsOf(deps.width(), this.#activeLanes) };
     this.#deps = deps;
     this.#main = new Lanes(lanesDeps);
     this.#apart = new Lanes(lanesDeps);
   }
 
   add(reader: Reader): void {
-    const { read } = reader;
-    // Saves the call that would only set the key apart again.
-    const known =
-      this.#apart.size === 0 ? undefined : read.keys.find(({ key }) => this.#apart.has(nameOf(read, [key])));
-    this.#enter(reader, known === undefined ? [] : [known.key]);
+    this.#enter(reader, []);
+  }
+
+  get #activeLanes(): number {
+    const nowMs = this.#deps.context.now();
+    for (const [name, ms] of this.#calledMs) if (Math.abs(nowMs - ms) >= ACTIVE_MS) this.#calledMs.delete(name);
+    return this.#calledMs.size;
   }
 
   #enter(reader: Reader, awaited: readonly string[]): void {
     const name = nameOf(reader.read, awaited);
-    if (awaited.length > 0) reader.onSetApart();
+    if (awaited.length > 0) {
+      reader.onSetApart();
+      if (this.#apart.size >= APART_LANES_MAX && !this.#apart.has(name)) reader.answer(DECLINED);
+    }
+    if (!reader.isWaiting) return;
     this.#lanesOf(awaited).add(name, reader, () => {
-      const lane = { name, awaited, backlog: new Backlog() };
+      const lane = { name, awaited, backlog: new Backlog(), unanswered: 0 };
       return (callers, leftMs) => this.#call(lane, callers, leftMs);
     });
   }
@@ -79,14 +92,16 @@ export class ReadLanes {
       all.filter(({ isWaiting }) => isWaiting),
       keysPerTurnOf(width()),
     );
-    if (lane.backlog.note(behind.length, leftMs))
-      for (const reader of behind)
-        reader.answer({ status: "overloaded", retryAfterMs: context.times.overloadedRetryAfterMs });
+    const isOverloaded = lane.backlog.note(behind.length + lane.unanswered, leftMs);
+    const overloaded = { status: "overloaded", retryAfterMs: context.times.overloadedRetryAfterMs } as const;
+    if (isOverloaded) for (const reader of behind) reader.answer(overloaded);
+    lane.unanswered = 0;
     const [sender, ...others] = served;
     if (sender === undefined) return;
     const batch = mergedBatch([sender, ...others], lane.awaited);
     const { requests, options } = callFor(this.#deps, served, leftMs);
-    const { shard } = sender.read;
+    const { shard, level } = sender.read;
+    this.#calledMs.set(`${shard} ${level}`, leftMs);
     const result = await requests.batch(
       shard,
       view,
@@ -96,22 +111,29 @@ export class ReadLanes {
     );
     // After a change of the owners, the next turn finds out who still belongs to this lane.
     if (result.status === "unknown" || (result.status === "unavailable" && topology.view !== view)) return;
-    if (result.status === "ok") this.#answer(lane, served, batch.operations, result);
-    else for (const reader of served) passOn(result, reader, reader === sender);
+    if (result.status !== "ok") {
+      for (const reader of served) passOn(result, reader, reader === sender);
+      return;
+    }
+    const unanswered = this.#answer(lane, served, batch.operations, result);
+    lane.unanswered = unanswered.length;
+    if (isOverloaded) for (const reader of unanswered) reader.answer(overloaded);
   }
 
+  /** Returns the readers that need a further call, because of the limits on bytes. */
   #answer(
     lane: Lane,
     readers: readonly Reader[],
     operations: readonly { readonly key: string }[],
     result: BatchOk,
-  ): void {
+  ): readonly Reader[] {
     const { context, limits, topology } = this.#deps;
     topology.maybeMove(
       result.items.flatMap((item) => (item.kind === "not_done" && typeof item.moved === "object" ? item.moved : [])),
     );
     const found = new Map(operations.map(({ key }, at) => [key, result.items[at]]));
     const mayReply = limits.beginReplies(context.now());
+    const unanswered: Reader[] = [];
     for (const reader of readers.filter(({ isWaiting }) => isWaiting)) {
       const { read } = reader;
       const apart = read.keys.flatMap(({ key }) => (isSetApart(found.get(key)) ? key : []));
@@ -121,9 +143,12 @@ export class ReadLanes {
         continue;
       }
       const own = itemsOf(read, found);
-      // The first reader had the whole reply to itself, so its values would fit into no later one either.
-      if (own === undefined && reader === readers[0]) reader.answer(DECLINED);
-      if (own === undefined || !mayReply(own.bytes)) continue;
+      if (own === undefined || !mayReply(own.bytes)) {
+        // Such a read would take the place of all others, or fit into no reply at all.
+        if (own === undefined && bytesOf(read, found) > MERGED_BYTES_MAX / 2) reader.answer(DECLINED);
+        else unanswered.push(reader);
+        continue;
+      }
       for (const [at, { key }] of read.keys.entries()) {
         const [item, shared] = [own.items[at], found.get(key)];
         if (item?.kind !== "entry" || shared?.kind !== "entry") continue;
@@ -135,6 +160,7 @@ export class ReadLanes {
       }
       reader.answer({ ...result, ...nearCacheFieldsOf(read, result), items: own.items });
     }
+    return unanswered;
   }
 }
 
