@@ -19,6 +19,13 @@ const SIZE_QUERY =
 
 type Row = Record<string, SqlValue>;
 
+interface Prepared {
+  /** Returns its rows as arrays, which Node builds much faster than objects. */
+  readonly statement: StatementSync;
+  /** Empty: the statement returns no rows. */
+  readonly columns: readonly string[];
+}
+
 export class SqliteDisk {
   /** Called before each statement of an instance; what it throws is the statement's failure. */
   onStatement: (query: string, bindings: readonly SqlValue[]) => void = () => {};
@@ -27,7 +34,7 @@ export class SqliteDisk {
   /** The rows that queries of its instances have returned. */
   rowsRead = 0;
   readonly #db: DatabaseSync;
-  readonly #statements = new Map<string, { readonly statement: StatementSync; readonly hasRows: boolean }>();
+  readonly #statements = new Map<string, Prepared>();
   /** The instance that may use the disk, counted from 1. */
   #instance = 0;
   /** Turns that have written and are not known to be durable: each is a savepoint, numbered like this. */
@@ -69,7 +76,7 @@ export class SqliteDisk {
         },
         get databaseSize() {
           check();
-          return Number(disk.#prepared(SIZE_QUERY).statement.get()?.size);
+          return Number(disk.#prepared(SIZE_QUERY).statement.get()?.[0]);
         },
       },
       transactionSync: (run) => {
@@ -120,37 +127,34 @@ export class SqliteDisk {
     // No statement of the adapter has a semicolon in it.
     const queries = text.split(";").filter((query) => query.trim() !== "");
     if (queries.length > 1 && bindings.length > 0) throw new Error("expected one statement with these bindings");
-    let rows: Row[] = [];
-    let rowsWritten = 0;
+    let cursor = new Cursor<R>([], [], 0);
     for (const query of queries) {
       this.onStatement(query, bindings);
-      const done = this.#run(query, bindings);
-      rows = done.rows;
-      rowsWritten += done.rowsWritten;
+      cursor = this.#run(query, bindings, cursor.rowsWritten);
     }
-    return cursorOf(rows as R[], rowsWritten);
+    return cursor;
   }
 
-  #run(query: string, bindings: readonly SqlValue[]): { readonly rows: Row[]; readonly rowsWritten: number } {
+  /** `written`: the rows that the earlier statements of the same text have written. */
+  #run<R extends Row>(query: string, bindings: readonly SqlValue[], written: number): Cursor<R> {
     if (REFUSED.test(query)) throw new Error(`not authorized: ${query}`);
     if (bindings.length > BINDINGS_MAX) throw new Error("too many SQL variables");
     const values = bindings.map(boundValue);
-    const { statement, hasRows } = this.#prepared(query);
-    if (hasRows) {
-      return { rows: statement.all(...values).map(plainRow), rowsWritten: 0 };
+    const { statement, columns } = this.#prepared(query);
+    if (columns.length > 0) {
+      const rows = statement.all(...values) as unknown as unknown[][];
+      return new Cursor(columns, rows.map(withBuffers), written);
     }
     this.#beginTurn();
-    const { changes } = statement.run(...values);
-    if (/^\s*create table (?!if)/i.test(query)) return { rows: [], rowsWritten: 2 };
-    // SQLite leaves the count of the last change as it was where a statement changes no rows.
-    return { rows: [], rowsWritten: /^\s*(insert|update|delete|replace)\b/i.test(query) ? Number(changes) : 0 };
+    return new Cursor([], [], written + rowsWrittenBy(query, Number(statement.run(...values).changes)));
   }
 
-  #prepared(query: string) {
+  #prepared(query: string): Prepared {
     let prepared = this.#statements.get(query);
     if (prepared === undefined) {
       const statement = this.#db.prepare(query);
-      prepared = { statement, hasRows: statement.columns().length > 0 };
+      statement.setReturnArrays(true);
+      prepared = { statement, columns: statement.columns().map(({ name }) => name) };
       this.#statements.set(query, prepared);
     }
     return prepared;
@@ -186,25 +190,50 @@ function boundValue(value: SqlValue): SQLInputValue {
   return value instanceof ArrayBuffer ? new Uint8Array(value) : value;
 }
 
-function plainRow(row: Record<string, unknown>): Row {
-  const plain: Row = {};
-  for (const [name, value] of Object.entries(row)) {
-    plain[name] = value instanceof Uint8Array ? new Uint8Array(value).buffer : (value as SqlValue);
-  }
-  return plain;
+function rowsWrittenBy(query: string, changes: number): number {
+  if (/^\s*create table (?!if)/i.test(query)) return 2;
+  // SQLite leaves the count of the last change as it was where a statement changes no rows.
+  return /^\s*(insert|update|delete|replace)\b/i.test(query) ? changes : 0;
 }
 
-function cursorOf<R extends Row>(rows: R[], rowsWritten: number): SqlCursor<R> {
-  return {
-    toArray: () => rows,
-    one: () => {
-      const [row] = rows;
-      if (row === undefined || rows.length > 1) throw new Error(`expected exactly one row, found ${rows.length}`);
-      return row;
-    },
-    raw: <Values extends SqlValue[]>() => rows.map((row) => Object.values(row) as Values),
-    [Symbol.iterator]: () => rows[Symbol.iterator](),
-    rowsRead: rows.length,
-    rowsWritten,
-  };
+/** Node gives each blob a buffer of its own, so none needs a copy. */
+function withBuffers(values: readonly unknown[]): SqlValue[] {
+  return values.map((value) => (value instanceof Uint8Array ? value.buffer : value) as SqlValue);
+}
+
+class Cursor<R extends Row> implements SqlCursor<R> {
+  readonly rowsRead: number;
+  readonly rowsWritten: number;
+  readonly #columns: readonly string[];
+  readonly #rows: SqlValue[][];
+
+  constructor(columns: readonly string[], rows: SqlValue[][], rowsWritten: number) {
+    this.#columns = columns;
+    this.#rows = rows;
+    this.rowsRead = rows.length;
+    this.rowsWritten = rowsWritten;
+  }
+
+  toArray(): R[] {
+    return this.#rows.map((values) => {
+      const row: Row = {};
+      let at = 0;
+      for (const name of this.#columns) row[name] = values[at++] as SqlValue;
+      return row as R;
+    });
+  }
+
+  one(): R {
+    const [row] = this.toArray();
+    if (row === undefined || this.rowsRead > 1) throw new Error(`expected exactly one row, found ${this.rowsRead}`);
+    return row;
+  }
+
+  raw<Values extends SqlValue[]>(): Values[] {
+    return this.#rows as Values[];
+  }
+
+  [Symbol.iterator](): Iterator<R> {
+    return this.toArray()[Symbol.iterator]();
+  }
 }
