@@ -40,6 +40,8 @@ interface Lane {
   readonly backlog: Backlog;
   /** The readers of the last call that still wait, because of the limits on bytes. */
   unanswered: number;
+  /** The readers that it has refused, and not reported to the shard yet. */
+  shed: number;
 }
 
 export class ReadLanes {
@@ -75,7 +77,7 @@ export class ReadLanes {
     }
     if (!reader.isWaiting) return;
     this.#lanesOf(awaited).add(name, reader, () => {
-      const lane = { name, awaited, backlog: new Backlog(), unanswered: 0 };
+      const lane = { name, awaited, backlog: new Backlog(), unanswered: 0, shed: 0 };
       return (callers, leftMs) => this.#call(lane, callers, leftMs);
     });
   }
@@ -85,7 +87,7 @@ export class ReadLanes {
   }
 
   async #call(lane: Lane, all: readonly Reader[], leftMs: number): Promise<void> {
-    const { context, topology, width } = this.#deps;
+    const { topology, width } = this.#deps;
     const { view } = topology;
     for (const reader of all) if (!isRoutedBy(view, reader)) reader.answer(DECLINED);
     const { served, behind } = planTurn(
@@ -93,8 +95,7 @@ export class ReadLanes {
       keysPerTurnOf(width()),
     );
     const isOverloaded = lane.backlog.note(behind.length + lane.unanswered, leftMs);
-    const overloaded = { status: "overloaded", retryAfterMs: context.times.overloadedRetryAfterMs } as const;
-    if (isOverloaded) for (const reader of behind) reader.answer(overloaded);
+    if (isOverloaded) this.#shed(lane, behind);
     lane.unanswered = 0;
     const [sender, ...others] = served;
     if (sender === undefined) return;
@@ -102,13 +103,9 @@ export class ReadLanes {
     const { requests, options } = callFor(this.#deps, served, leftMs);
     const { shard, level } = sender.read;
     this.#calledMs.set(`${shard} ${level}`, leftMs);
-    const result = await requests.batch(
-      shard,
-      view,
-      batch.operations,
-      { ...batch.options, ...options },
-      MERGED_BYTES_MAX,
-    );
+    const sent = { ...batch.options, ...options, shedReads: lane.shed || undefined };
+    lane.shed = 0;
+    const result = await requests.batch(shard, view, batch.operations, sent, MERGED_BYTES_MAX);
     // After a change of the owners, the next turn finds out who still belongs to this lane.
     if (result.status === "unknown" || (result.status === "unavailable" && topology.view !== view)) return;
     if (result.status !== "ok") {
@@ -117,7 +114,13 @@ export class ReadLanes {
     }
     const unanswered = this.#answer(lane, served, batch.operations, result);
     lane.unanswered = unanswered.length;
-    if (isOverloaded) for (const reader of unanswered) reader.answer(overloaded);
+    if (isOverloaded) this.#shed(lane, unanswered);
+  }
+
+  #shed(lane: Lane, readers: readonly Reader[]): void {
+    const retryAfterMs = this.#deps.context.times.overloadedRetryAfterMs;
+    for (const reader of readers) reader.answer({ status: "overloaded", retryAfterMs });
+    lane.shed += readers.length;
   }
 
   /** Returns the readers that need a further call, because of the limits on bytes. */
