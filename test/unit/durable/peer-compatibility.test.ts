@@ -103,6 +103,8 @@ describe("a request", () => {
 
   test.each<[Call, object, string]>([
     ["batch", { maxStaleMs: 1 }, 'the unknown field "maxStaleMs"'],
+    ["batch", { merged: { gets: [], ifTag: "t" } }, 'the unknown field "ifTag"'],
+    ["batch", { merged: { gets: [{ readers: 1 }, { readers: 1, ifTag: "t" }] } }, 'the unknown field "ifTag"'],
     ["read", { level: "causal" }, 'the unknown level "causal"'],
     ["scan", { what: "sizes" }, 'the unknown scan "sizes"'],
     ["move", { more: [{ mutation: drop, ifEmpty: true }] }, 'the unknown field "ifEmpty"'],

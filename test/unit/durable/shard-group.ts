@@ -5,7 +5,7 @@ import type { ReplicaTimers } from "../../../common/time/port.ts";
 import { DEFAULT_TIMING } from "../../../common/time/replica-timing.ts";
 import type { IsolateMemory } from "../../../durable/shard/host/isolate-memory.ts";
 import { Ownership } from "../../../durable/shard/host/ownership.ts";
-import type { MovePort, ReplicaTransport, ShardPort } from "../../../durable/shard/host/ports.ts";
+import type { AutopilotPort, MovePort, ReplicaTransport, ShardPort } from "../../../durable/shard/host/ports.ts";
 import type { ShardReplicaOptions } from "../../../durable/shard/host/replica-options.ts";
 import { ShardReplica } from "../../../durable/shard/shard-replica.ts";
 import type { DeleteMutation, PutMutation } from "../../../durable/store/command.ts";
@@ -176,6 +176,7 @@ export class Host {
       memory: this.group.memory,
       restart: (error) => this.failures.push(error),
       moves: this.group.moves,
+      autopilot: this.group.autopilot,
       shards: this.group.shards,
       diverged: (found) => this.group.diverged.push(found),
       snapshotAbandoned: ({ reason }) => this.group.abandoned.push(reason),
@@ -251,6 +252,7 @@ export class ShardGroup {
   standbySeconds: number | undefined;
   checkEntries: number | undefined;
   memory: IsolateMemory | undefined;
+  autopilot: AutopilotPort | undefined;
   /** Differences that leaders have found. */
   readonly diverged: { readonly member: string; readonly index: number; readonly isRebuilt: boolean }[] = [];
   /** Why leaders have abandoned snapshots. */

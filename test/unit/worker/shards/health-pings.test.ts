@@ -7,7 +7,7 @@ import { createShardClient } from "../../../../worker/shards/client/shard-client
 import { HIBERNATE_AFTER_MS } from "../../../../worker/shards/group/shard-group.ts";
 import type { ClientRead } from "../../../../worker/shards/operations.ts";
 import type { ReplicaPort } from "../../../../worker/shards/ports.ts";
-import { connectionLost, createWorld, from, readOk } from "../fake-world.ts";
+import { connectionLost, createWorld, from, readOk, stored } from "../fake-world.ts";
 
 const KEY = "greeting";
 const STRONG: ClientRead = { key: KEY, slot: slotOf(KEY), level: "strong" };
@@ -128,6 +128,21 @@ describe("pings", () => {
       expect(pings).toEqual([]);
     },
   );
+
+  it("race: go out between the rounds of a write that cannot be repeated, so that it finds a leader that is back", async () => {
+    const { client, port, clock, traffic, fates } = setUp();
+    await traffic(1_000);
+    // Replica 0 is cut off, and knows no leader. The others cannot be reached for a while.
+    const cutOff = { status: "unavailable", reason: "no leader", term: 1 } as const;
+    port.onRead = ({ replica }) => (replica === 0 ? cutOff : connectionLost());
+    for (const replica of [1, 2]) fates.set(replica, connectionLost());
+    for (const _ of [1, 2]) await clock.until(client.read(STRONG));
+    port.onWrite = ({ replica }) => (replica === 0 ? cutOff : stored(from(replica, "leader", 2)));
+    const writing = client.write({ kind: "increment", key: KEY, slot: STRONG.slot, by: "1" });
+    await clock.pass(0);
+    fates.clear();
+    expect(await clock.until(writing)).toMatchObject({ status: "ok" });
+  });
 
   it("that the platform sheds do not count against the replica", async () => {
     const { traffic, loseReplica, fates, pings } = setUp();

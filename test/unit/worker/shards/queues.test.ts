@@ -23,11 +23,11 @@ type Kind = "read" | "batch";
 /** How a replica answers: after `ms`, and marked as busy unless it says otherwise. */
 type Behaviour = { ms: number; isBusy?: boolean; refuses?: true } | "hangs";
 
-function setUp(region?: Region, deadlineMs: number = times.deadlineMs) {
+function setUp(region?: Region, deadlineMs: number = times.deadlineMs, callsOften = false) {
   const world = createWorld(buildTopology({ ...CLUSTER, regions: ["weur"] }));
   const { clock, port } = world;
   const health = { ping: () => new Promise<void>(() => {}), background() {} };
-  const client = createShardClient({ ...world, health, region: () => region, options: { deadlineMs } });
+  const client = createShardClient({ ...world, health, callsOften, region: () => region, options: { deadlineMs } });
   const replicas = new Map<number, Behaviour>();
   let calls: { replica: number; atMs: number }[] = [];
   const answer = <Reply>({ replica }: ReplicaAddress, reply: Reply) => {
@@ -57,13 +57,13 @@ function setUp(region?: Region, deadlineMs: number = times.deadlineMs) {
   }
 
   /** Lets the edge measure these queues of the voters, after it has seen their routes without one. */
-  async function measure(queuesMs: readonly number[]) {
+  async function measure(queuesMs: readonly number[], restMs: number = times.attemptMs) {
     for (const _ of queuesMs) await send("read", "round-robin");
     for (const [replica, ms] of queuesMs.entries()) replicas.set(replica, { ms: ms && TRAVEL_MS + ms });
     // The reads leave together, so that each replica gets one before the edge knows of a queue.
     const reads = queuesMs.map((_, at) => client.read({ key: `k${at}`, slot: 0, level: "eventual" }));
     await clock.until(Promise.all(reads));
-    await clock.pass(Math.max(...queuesMs) + times.attemptMs);
+    await clock.pass(Math.max(...queuesMs) + restMs);
   }
 
   async function firstChoices(count: number, balance: BalancePolicy) {
@@ -193,6 +193,28 @@ it("a stream of reads avoids a hung follower, which never has a measured queue",
   for (; reads.length < 400; await clock.pass(100))
     reads.push(client.read({ key: `k${reads.length}`, slot: 0, level: "eventual", balance: "nearest" }));
   expect((await clock.until(Promise.all(reads))).filter(({ status }) => status !== "ok")).toEqual([]);
+});
+
+it("race: reads wait for the pauses of two replicas with long queues, and not for a third that hangs", async () => {
+  const { client, clock, measure, replicas } = setUp();
+  await measure([0, 0, 0]);
+  replicas.set(0, { ms: 1_000 }).set(1, { ms: 1_000 }).set(2, "hangs");
+  const reads = [];
+  for (; reads.length < 60; await clock.pass(500))
+    reads.push(client.read({ key: `k${reads.length}`, slot: 0, level: "eventual", balance: "nearest" }));
+  expect((await clock.until(Promise.all(reads))).filter(({ status }) => status !== "ok")).toEqual([]);
+});
+
+it.each([
+  { sender: "an edge", callsOften: false, expected: [false, false] },
+  { sender: "a relay", callsOften: true, expected: [false, true] },
+])("$sender asks a replica before and after its queue should have drained: $expected", async (sender) => {
+  const { clock, measure, firstChoices } = setUp(undefined, times.deadlineMs, sender.callsOften);
+  await measure([2_000, 0, 0], TRAVEL_MS);
+  const isAsked = async () => (await firstChoices(3, "round-robin")).includes(0);
+  const before = await isAsked();
+  await clock.pass(2_000);
+  expect([before, await isAsked()]).toEqual(sender.expected);
 });
 
 it("a read leaves a hung replica early enough for the other queues, with a short deadline", async () => {

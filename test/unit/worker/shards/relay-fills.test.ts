@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import { UNCOUNTED } from "../../../../common/keys/count-label.ts";
 import { adopterOf } from "../../../../common/keys/fill-holder.ts";
 import { createDirectClient } from "../../../../worker/shards/client/shard-client.ts";
-import { CALL_INTERVAL_MS, HANG_MS } from "../../../../worker/shards/relay/lanes.ts";
-import { FRESH_MS } from "../../../../worker/shards/relay/relay.ts";
+import { FRESH_MS } from "../../../../worker/shards/relay/fill-lanes.ts";
+import { TURN_MS_MIN } from "../../../../worker/shards/relay/width.ts";
 import { TIMED_OUT } from "../../../../worker/shards/shard-answers.ts";
 import { connectionLost, createWorld } from "../fake-world.ts";
 import { createRelay, FREE, found, GRANTED, heldBy, KEY, MISSING, outcomes } from "./relay-world.ts";
@@ -13,7 +13,7 @@ import { createRelay, FREE, found, GRANTED, heldBy, KEY, MISSING, outcomes } fro
 const HELD = heldBy("elsewhere");
 const NO_MORE_LEASES = { status: "full", reason: "too many leases", isTable: true };
 
-/** A relay whose next call for a fill leaves in `CALL_INTERVAL_MS`. */
+/** A relay whose next call for a fill leaves in `TURN_MS_MIN`. */
 async function pacedRelay() {
   const world = createRelay();
   await world.pace(() => world.fill("earlier"));
@@ -107,13 +107,13 @@ describe("a fill lease", () => {
     },
   );
 
-  it("race: reaches its caller through the call that replaces one that hangs", async () => {
-    const { fill, answer, calls, clock } = createRelay();
-    const asked = fill("a");
+  it("of one key does not wait for the call of another", async () => {
+    const { fill, answer, calls, next } = createRelay();
+    const fills = [fill("a", { key: "hangs" }), fill("b")];
+    await next();
     calls.shift();
-    await clock.pass(HANG_MS);
-    expect(await answer(GRANTED)).toMatchObject({ holder: "a", leaseMs: 9_000 });
-    expect(outcomes(asked)).toMatchObject([GRANTED]);
+    expect(await answer(GRANTED)).toMatchObject({ key: KEY.key, holder: "b", leaseMs: 9_000 });
+    expect(outcomes(...fills)).toMatchObject(["waits", GRANTED]);
   });
 
   it("that one token may not take is refused to that token's callers only", async () => {
@@ -149,13 +149,26 @@ describe("callers that wait for a load", () => {
     expect(requests).toMatchObject([3, 0, 0].map((relayedReads) => ({ relayedReads, countLabel: UNCOUNTED })));
     expect(outcomes(...fills)).toMatchObject([found(1), found(1), GRANTED]);
     expect(counts.unreported.rows).toMatchObject([{ reads: 3, hits: 2 }]);
-    await clock.pass(CALL_INTERVAL_MS);
+    await clock.pass(TURN_MS_MIN);
     expect(clock.pending).toBe(0);
+  });
+
+  it("poll less often the longer they have waited, unless they are many", async () => {
+    const pollsOf = async (callers: number) => {
+      const { fill, answer, clock } = createRelay();
+      const [endMs, fills] = [clock.nowMs + 2_000, Array.from({ length: callers }, (_, at) => fill(`${at}`))];
+      let polls = 0;
+      for (; outcomes(...fills).includes("waits"); polls++) await answer(HELD);
+      expect(clock.nowMs - endMs).toBeLessThanOrEqual(FRESH_MS / 2);
+      return polls;
+    };
+    expect(await pollsOf(1)).toBeLessThan(2_000 / TURN_MS_MIN / 3);
+    expect(await pollsOf(20)).toBeGreaterThanOrEqual(2_000 / TURN_MS_MIN);
   });
 
   it("each stop at the end of their own wait", async () => {
     const { fill, answer } = await pacedRelay();
-    const fills = [fill("a", { waitMs: 2 * CALL_INTERVAL_MS }), fill("b")];
+    const fills = [fill("a", { waitMs: 2 * TURN_MS_MIN }), fill("b")];
     await answer(HELD);
     expect(outcomes(...fills)).toEqual(["waits", "waits"]);
     await answer(HELD);
@@ -180,7 +193,7 @@ describe("callers that wait for a load", () => {
     const late = fill("b");
     await clock.pass(300);
     await answer({ ...found(1), waitedMs: 999 });
-    expect(outcomes(early, late)).toMatchObject([{ waitedMs: CALL_INTERVAL_MS }, { waitedMs: CALL_INTERVAL_MS - 20 }]);
+    expect(outcomes(early, late)).toMatchObject([{ waitedMs: TURN_MS_MIN }, { waitedMs: TURN_MS_MIN - 20 }]);
   });
 
   it("get an answer that is dated at their arrival if the clock was set back", async () => {

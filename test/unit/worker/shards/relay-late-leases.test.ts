@@ -1,19 +1,18 @@
-// Which leases a relay releases if a hanging call gets them after the spare lane has served their caller. The relay makes
-// real calls here, because the attempts of a call matter.
+// Which leases a relay releases if a hanging attempt gets them after another has served their caller. The relay makes real
+// calls here, because the attempts of a call matter.
 
 import { describe, expect, it } from "vitest";
 import type { FillReply } from "../../../../durable/wire/protocol.ts";
 import { ASK_AGAIN_MS } from "../../../../worker/shards/client/late-leases.ts";
 import { createDirectClient } from "../../../../worker/shards/client/shard-client.ts";
-import { HANG_MS } from "../../../../worker/shards/relay/lanes.ts";
 import { createWorld, from } from "../fake-world.ts";
 import { createRelay, FREE, found, GRANTED, heldBy, outcomes, TOPOLOGY } from "./relay-world.ts";
 
 const REPEATED = { ...GRANTED, fill: { state: "granted", token: 1, untilMs: 9_000, isRepeated: true } } as const;
 const PASS = { ...GRANTED, fill: { state: "pass", untilMs: 9_000 } } as const;
 
-/** A relay at which the first attempt for the caller "a" hangs, and the spare lane's call gets `spare`. */
-async function servedBySpareLane(spare: FillReply) {
+/** A relay at which the first attempt for the caller "a" hangs, and the next ones get `replies`. */
+async function servedBy(...replies: readonly FillReply[]) {
   const world = createWorld(TOPOLOGY);
   const { clock, port } = world;
   /** The function that replies to each attempt. */
@@ -25,30 +24,29 @@ async function servedBySpareLane(spare: FillReply) {
     return { status: "ok", outcome: { kind: "fill_released", existed: true }, from: from(0), clockMs: 0 };
   };
   const asked = createRelay(world.topology, { clock, requests: createDirectClient(world).requests }).fill("a");
-  await clock.pass(HANG_MS - 1);
-  const hanging = attempts.length;
-  await clock.pass(1);
-  expect(attempts).toHaveLength(hanging + 1);
-  attempts.pop()?.(spare);
-  await clock.pass(0);
+  for (const reply of replies) {
+    await clock.when(() => attempts.length > 1);
+    attempts.pop()?.(reply);
+    await clock.pass(0);
+  }
   expect(outcomes(asked)).not.toEqual(["waits"]);
   const grantLate = async (reply: FillReply = GRANTED) => {
     attempts[0]?.(reply);
     await clock.pass(1);
     return released;
   };
-  return { clock, attempts, grantLate };
+  return { clock, grantLate };
 }
 
-describe("a lease that a hanging call gets after a call of the spare lane", () => {
+describe("a lease that a hanging attempt gets after another attempt", () => {
   it.for([
-    { spare: "has found the value", first: found(1), late: GRANTED, tokens: [1] },
-    { spare: "has seen it as `pass`", first: PASS, late: GRANTED, tokens: [1] },
-    { spare: "has got the same lease", first: REPEATED, late: GRANTED, tokens: [] },
-    { spare: "has seen it as `held` by its caller", first: heldBy("a"), late: GRANTED, tokens: [] },
-    { spare: "has found the value, if another relay has got it first", first: found(1), late: REPEATED, tokens: [] },
-  ])("$spare: releases $tokens", async ({ first, late, tokens }) => {
-    const { grantLate } = await servedBySpareLane(first);
+    { other: "has found the value", first: found(1), late: GRANTED, tokens: [1] },
+    { other: "has seen it as `pass`", first: PASS, late: GRANTED, tokens: [1] },
+    { other: "has got the same lease", first: REPEATED, late: GRANTED, tokens: [] },
+    { other: "has seen it as `held` by its caller", first: heldBy("a"), late: GRANTED, tokens: [] },
+    { other: "has found the value, if another relay has got it first", first: found(1), late: REPEATED, tokens: [] },
+  ])("$other: releases $tokens", async ({ first, late, tokens }) => {
+    const { grantLate } = await servedBy(first);
     expect(await grantLate(late)).toEqual(tokens);
   });
 
@@ -56,20 +54,19 @@ describe("a lease that a hanging call gets after a call of the spare lane", () =
     { lateMs: ASK_AGAIN_MS, tokens: [] },
     { lateMs: ASK_AGAIN_MS + 1, tokens: [1] },
   ])("has answered `free`, $lateMs ms earlier: releases $tokens", async ({ lateMs, tokens }) => {
-    const { clock, grantLate } = await servedBySpareLane(FREE);
+    const { clock, grantLate } = await servedBy(FREE);
     await clock.pass(lateMs);
     expect(await grantLate()).toEqual(tokens);
   });
 
-  // Neither result reaches the caller, so it does not ask again.
-  it.for([
-    { end: "`free`", reply: FREE, waitMs: 1 },
-    { end: "its deadline", reply: undefined, waitMs: 8_000 },
-  ])("has found the value: releases it, although the hanging call has ended with $end", async ({ reply, waitMs }) => {
-    const { clock, attempts, grantLate } = await servedBySpareLane(found(1));
-    expect(attempts.length).toBeGreaterThan(1);
-    if (reply !== undefined) attempts.at(-1)?.(reply);
-    await clock.pass(waitMs);
+  // The first result does not reach the caller, which waits for the load, and then asks again.
+  it("has seen another's lease, and a later poll has answered `free`: releases nothing", async () => {
+    const { grantLate } = await servedBy(heldBy("other"), FREE);
+    expect(await grantLate()).toEqual([]);
+  });
+
+  it("has seen another's lease, and a later poll has found the value: releases it", async () => {
+    const { grantLate } = await servedBy(heldBy("other"), found(1));
     expect(await grantLate()).toEqual([1]);
   });
 });

@@ -3,76 +3,63 @@
 import { expect, it } from "vitest";
 import { storedKey } from "../../../../common/keys/keyspace.ts";
 import { VALUE_BYTES_MAX } from "../../../../common/keys/limits.ts";
-import { CALL_INTERVAL_MS, HANG_MS } from "../../../../worker/shards/relay/lanes.ts";
 import {
-  LANES_MAX,
-  LANES_OF_TENANT_MAX,
+  BYTES_OF_ISOLATE_MAX,
+  BYTES_OF_TENANT_MAX,
+  CALLER_BYTES,
   REPLY_BYTES_MAX,
   RelayLimits,
   WAITING_BYTES_MAX,
-  WAITING_MAX,
-  WAITING_OF_ISOLATE_MAX,
-  WAITING_OF_TENANT_MAX,
 } from "../../../../worker/shards/relay/relay-limits.ts";
-import { createRelay, found, GRANTED, outcomes } from "./relay-world.ts";
+import { TURN_MS_MIN } from "../../../../worker/shards/relay/width.ts";
+import { createRelay, found, GRANTED, OVERLOADED, outcomes, targets } from "./relay-world.ts";
 
 const LARGE = found(1, { value: new Uint8Array(VALUE_BYTES_MAX) });
 /** How many of them one call may send. */
 const LARGE_REPLIES = REPLY_BYTES_MAX / VALUE_BYTES_MAX / 2;
 
-it("a relay with LANES_MAX lanes declines a new key, still serves the others, and frees the lanes", async () => {
-  const { read, clock, calls } = createRelay();
-  for (let at = 0; at < LANES_MAX; at++) read({ key: at % 2 === 0 ? `${at}` : storedKey("second", `${at}`) });
-  const reads = [read({ key: storedKey("third", "new") }), read({ key: "0" })];
-  for (const { end } of calls.splice(0)) end(found(1));
-  await clock.pass(CALL_INTERVAL_MS);
-  read({ key: "new" });
-  expect(outcomes(...reads)).toEqual(["declined", "waits"]);
-  expect(calls.map(({ request }) => request.key)).toEqual(["0", "new"]);
-});
-
-it("a tenant that opens a lane with each read leaves lanes for another, even while its calls hang", async () => {
-  const { read, clock } = createRelay();
-  const flood = Array.from({ length: LANES_MAX }, (_, maxStaleMs) => read({ maxStaleMs }));
-  await clock.pass(HANG_MS);
-  const other = read({ key: storedKey("other", "k") });
-  await clock.pass(0);
-  expect(outcomes(other)).toEqual(["waits"]);
-  expect(outcomes(...flood).indexOf("declined")).toBe(LANES_OF_TENANT_MAX);
-});
-
 it.each([
-  { limit: "WAITING_OF_TENANT_MAX", count: WAITING_OF_TENANT_MAX, isolate: undefined, bytes: 1, other: "declined" },
-  { limit: "WAITING_OF_ISOLATE_MAX", count: WAITING_OF_ISOLATE_MAX, isolate: "one", bytes: 1, other: "waits" },
-  { limit: "WAITING_BYTES_MAX", count: 4, isolate: undefined, bytes: WAITING_BYTES_MAX / 4, other: "declined" },
-])("a relay declines a request beyond $limit, until one has ended", async ({ count, isolate, bytes, other }) => {
+  { limit: "BYTES_OF_TENANT_MAX", bytes: BYTES_OF_TENANT_MAX, header: {}, other: OVERLOADED },
+  { limit: "BYTES_OF_ISOLATE_MAX", bytes: BYTES_OF_ISOLATE_MAX, header: { isolate: "one" }, other: found(1) },
+])("a relay refuses a request beyond $limit, until one has ended", async ({ bytes, header, other }) => {
   const { read, answer } = createRelay();
-  const one = () => read({}, isolate === undefined ? {} : { isolate }, bytes);
-  const reads = [...Array.from({ length: count + 1 }, one).slice(-2), read()];
+  const one = (key = "k") => read({ keys: targets(key) }, header, bytes / 2 - CALLER_BYTES);
+  const reads = [one(), one(), one(), read(), one(storedKey("other", "k"))];
   await answer(found(1));
-  expect(outcomes(...reads)).toEqual(["waits", "declined", other]);
-  const later = [one(), one()];
-  await answer(found(1));
-  expect(outcomes(...later)).toEqual([found(1), "declined"]);
+  expect(outcomes(...reads)).toEqual([found(1), found(1), OVERLOADED, other, found(1)]);
+  const later = [one(), one(), one()];
+  await answer(found(2));
+  expect(outcomes(...later)).toEqual([found(2), found(2), OVERLOADED]);
 });
 
-it("a token that has used up its share leaves room for another, and all end at WAITING_MAX", async () => {
-  const { fill, clock } = createRelay();
-  const lastOf = (owner: string, count: number) => Array.from({ length: count }, () => fill("a", { owner })).slice(-1);
+it("a token that has used up its share leaves room for another, and all end at WAITING_BYTES_MAX", async () => {
+  const { call, readOf, clock } = createRelay();
+  const fillOf = (owner: string, bytes: number) => {
+    const fill = { slot: 0, key: "k", leaseMs: 1, waitMs: 0, holder: "a", owner };
+    return call([{ ...readOf(), read: undefined, fill }], {}, bytes);
+  };
   const fills = [
-    ...lastOf("first", WAITING_OF_TENANT_MAX + 1),
-    ...lastOf("second", WAITING_MAX - WAITING_OF_TENANT_MAX),
-    ...lastOf("third", 1),
+    ...fillOf("first", BYTES_OF_TENANT_MAX),
+    ...fillOf("first", 1),
+    ...fillOf("second", WAITING_BYTES_MAX - BYTES_OF_TENANT_MAX),
+    ...fillOf("third", 1),
   ];
   await clock.pass(0);
-  expect(outcomes(...fills)).toEqual(["declined", "waits", "declined"]);
+  expect(outcomes(...fills)).toEqual(["waits", OVERLOADED, "waits", OVERLOADED]);
+});
+
+it("requests without text reach the limits too", () => {
+  const limits = new RelayLimits();
+  const most = BYTES_OF_ISOLATE_MAX / CALLER_BYTES;
+  expect(Array.from({ length: most + 1 }, () => limits.tryEnter("tenant", "isolate", 0)).indexOf(undefined)).toBe(most);
 });
 
 it("replies beyond the share of a call wait for the next call, unless they omit the value", async () => {
   const { read, answer, pace } = createRelay();
   await pace();
   const reads = [...Array.from({ length: LARGE_REPLIES + 1 }, () => read()), read({ omitValue: true })];
-  const versions = () => reads.map(({ reply }) => reply?.result?.status === "ok" && reply.result.entry?.version);
+  const versions = () =>
+    outcomes(...reads).map((one) => typeof one === "object" && "entry" in one && one.entry?.version);
   await answer(LARGE);
   expect(versions()).toEqual([...Array(LARGE_REPLIES).fill(1), false, 1]);
   await answer(found(2));
@@ -90,14 +77,11 @@ it("a lease is handed over although the replies have reached their limit", async
   expect(outcomes(asked)).toMatchObject([GRANTED]);
 });
 
-it.each([CALL_INTERVAL_MS, -3_600_000])(
-  "each call leaves bytes for the next, until a step of %d ms frees all",
-  (ms) => {
-    const limits = new RelayLimits();
-    const repliesAt = (nowMs: number) => {
-      const mayReply = limits.beginReplies(nowMs);
-      return Array.from({ length: 10 }, () => mayReply(VALUE_BYTES_MAX)).filter(Boolean).length;
-    };
-    expect([0, 0, 0, 0, CALL_INTERVAL_MS - 1, ms].map(repliesAt)).toEqual([4, 2, 1, 1, 1, 4]);
-  },
-);
+it.each([TURN_MS_MIN, -3_600_000])("each call leaves bytes for the next, until a step of %d ms frees all", (ms) => {
+  const limits = new RelayLimits();
+  const repliesAt = (nowMs: number) => {
+    const mayReply = limits.beginReplies(nowMs);
+    return Array.from({ length: 10 }, () => mayReply(VALUE_BYTES_MAX)).filter(Boolean).length;
+  };
+  expect([0, 0, 0, 0, TURN_MS_MIN - 1, ms].map(repliesAt)).toEqual([4, 2, 1, 1, 1, 4]);
+});

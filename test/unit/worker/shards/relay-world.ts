@@ -1,19 +1,31 @@
 // A relay whose calls to the shard the test answers, and the answers that the tests of relays share.
 
-import type { FillOk, FillState, ReadEntry } from "../../../../durable/wire/protocol.ts";
+import type {
+  BatchItem,
+  BatchOk,
+  BatchRequest,
+  FillOk,
+  FillState,
+  ReadEntry, ReadHints,
+} from "../../../../durable/wire/protocol.ts";
 import { buildTopology, type Topology } from "../../../../routing/topology/topology.ts";
 import { CallCounts } from "../../../../worker/shards/call-counts.ts";
 import { SHARD_CLIENT_DEFAULTS as times } from "../../../../worker/shards/client/shard-client.ts";
 import type { ShardRequests } from "../../../../worker/shards/client/shard-requests.ts";
-import type { ClientRead, FillOptions } from "../../../../worker/shards/operations.ts";
+import type { ClientRead, FillOptions, ShardCallOptions } from "../../../../worker/shards/operations.ts";
 import { Relay } from "../../../../worker/shards/relay/relay.ts";
 import {
   RELAY_VERSION,
+  RELAYS,
+  type RelayAnswer,
+  type RelayCall,
   type RelayedFill,
   type RelayedOperation,
   type RelayedRead,
   type RelayHeader,
   type RelayReply,
+  type RelayRequest,
+  type Target,
 } from "../../../../worker/shards/relay-protocol.ts";
 import type { ManualClock } from "../../../support/manual-clock.ts";
 import { CLUSTER, createWorld, from } from "../fake-world.ts";
@@ -32,13 +44,30 @@ export function found(version: number, more: Partial<ReadEntry> = {}): FillOk {
   };
 }
 
+export const targets = (...keys: readonly string[]): Target[] => keys.map((key) => ({ ...KEY, key }));
+export const itemOf = ({ entry }: FillOk): BatchItem => ({ kind: "entry", entry });
+export const batchOf = (...items: readonly BatchItem[]): BatchOk => ({ ...MISSING, items });
+export const SET_APART: BatchItem = { kind: "not_done", reason: "set apart" };
+export const OVERLOADED = { status: "overloaded", retryAfterMs: times.overloadedRetryAfterMs } as const;
+
+/** Turns the result of a single read into that of a batch in which every key has this entry. */
+export function forEachKey<Result extends object>(result: Result, keys = 1): Result | BatchOk {
+  if (!("clockMs" in result) || "items" in result) return result;
+  const { entry: _, ...rest } = result as object as FillOk;
+  return { ...rest, items: Array(keys).fill(itemOf(result as object as FillOk)) };
+}
+
 const missWith = (fill: FillState): FillOk => ({ ...MISSING, fill });
 export const GRANTED = missWith({ state: "granted", token: 1, untilMs: 9_000 });
 export const FREE = missWith({ state: "free", untilMs: 0 });
 export const heldBy = (holder: string) => missWith({ state: "held", untilMs: 9_000, holder });
 
 export interface ShardCall {
-  readonly request: Partial<ClientRead & FillOptions>;
+  readonly request: Partial<ClientRead & FillOptions & ShardCallOptions & ReadHints & Pick<BatchRequest, "merged">> & {
+    /** These two are only in a batch. */
+    readonly keys?: readonly string[];
+    readonly shard?: number;
+  };
   readonly deadlineMs: number;
   /** An Error is thrown. */
   end(result: object): void;
@@ -48,16 +77,25 @@ export interface ShardCall {
 export function scriptedRequests(calls: ShardCall[], deadlineMs = times.deadlineMs) {
   const send = (request: ShardCall["request"]) =>
     new Promise<never>((resolve, reject) => {
-      const end = (result: object) => (result instanceof Error ? reject(result) : resolve(result as never));
+      const end = (result: object) => {
+        if (result instanceof Error) reject(result);
+        else resolve((request.keys === undefined ? result : forEachKey(result, request.keys.length)) as never);
+      };
       calls.push({ request, deadlineMs, end });
     });
-  return { read: send, fill: send };
+  const batch: ShardRequests["batch"] = (shard, _view, operations, options) => {
+    const keys = operations.map(({ key }) => key);
+    return send({ ...options, shard, keys, nearCache: options.nearCacheOf?.(shard) });
+  };
+  return { read: send, fill: send, batch };
 }
 
 /** A request to the relay. `reply` is undefined while it waits. */
 export interface Asked {
-  reply?: RelayReply;
+  reply?: (RelayReply & Omit<RelayAnswer, "replies">) | undefined;
 }
+
+type Header = Partial<RelayHeader & Omit<RelayCall, "requests">>;
 
 /** With `real`, the relay makes its calls with those requests, and `calls` stays empty. */
 export function createRelay(
@@ -76,22 +114,34 @@ export function createRelay(
     requests: real?.requests ?? { withDeadline: (deadlineMs) => scriptedRequests(calls, deadlineMs) },
     context: { timers: clock, now, times, counts, maybeInstall: (document) => topology.maybeInstall(document) },
     topology,
+    order: { policyFor: (own, namespace) => own ?? (namespace === "near" ? "nearest" : undefined) },
     findTopology: () => world.findTopology(),
     isolate: "relay",
     onError: (error) => errors.push(error),
   });
-  let requests = 0;
-  const ask = (operation: RelayedOperation, header: Partial<RelayHeader>, bytes = 100): Asked => {
-    const { deadlineMs } = times;
-    const usual = { v: RELAY_VERSION, isolate: `${requests++}`, epoch: TOPOLOGY.epoch, sentMs: now(), deadlineMs };
-    const asked: Asked = {};
-    void relay.ask({ ...usual, ...header, ...operation }, bytes).then((reply) => Object.assign(asked, { reply }));
+  let serial = 0;
+  const requestOf = (operation: RelayedOperation): RelayRequest => {
+    return { serial: ++serial, epoch: TOPOLOGY.epoch, sentMs: now(), deadlineMs: times.deadlineMs, ...operation };
+  };
+  const readOf = (more: Partial<RelayedRead> = {}) =>
+    requestOf({ read: { shard: 0, keys: [KEY], level: "strong", ...more } });
+  /** Makes one call to the relay. Default: it comes from a new isolate. */
+  const call = (requests: readonly RelayRequest[], more: Partial<RelayCall> = {}, bytes = 100) => {
+    const asked = requests.map((): Asked => ({}));
+    const usual = { v: RELAY_VERSION, isolate: `${serial}`, width: RELAYS, requests };
+    void relay.ask({ ...usual, ...more }, bytes).then(({ replies, ...rest }) => {
+      for (const [at, one] of asked.entries()) one.reply = { ...rest, ...replies?.[at] };
+    });
     return asked;
   };
-  const read = (more: Partial<RelayedRead> = {}, header: Partial<RelayHeader> = {}, bytes?: number) =>
-    ask({ read: { ...KEY, level: "strong", ...more } }, header, bytes);
-  const fill = (holder: string, more: Partial<RelayedFill> = {}, header: Partial<RelayHeader> = {}) =>
-    ask({ fill: { ...KEY, leaseMs: 9_000, waitMs: 2_000, holder, ...more } }, header);
+  const ask = (request: RelayRequest, header: Header, bytes?: number): Asked => {
+    const { v = RELAY_VERSION, isolate = `${serial}`, width = RELAYS, hitCounts, ...own } = header;
+    return call([{ ...request, ...own }], { v, isolate, width, hitCounts }, bytes)[0] as Asked;
+  };
+  const read = (more: Partial<RelayedRead> = {}, header: Header = {}, bytes?: number) =>
+    ask(readOf(more), header, bytes);
+  const fill = (holder: string, more: Partial<RelayedFill> = {}, header: Header = {}) =>
+    ask(requestOf({ fill: { ...KEY, leaseMs: 9_000, waitMs: 2_000, holder, ...more } }), header);
   /** Waits for a call, and returns the oldest. */
   const next = async () => {
     await clock.when(() => calls.length > 0);
@@ -111,10 +161,16 @@ export function createRelay(
     await answer(found(0));
     counts.unreported.take();
   };
-  return { relay, clock, topology, calls, errors, counts, world, now, read, fill, next, answer, pace };
+  return { relay, clock, topology, calls, errors, counts, world, now, readOf, call, read, fill, next, answer, pace };
 }
 
-/** What each request has got: a result, "declined" or "waits". */
+/** What each request has got: a result, "declined", "pending" or "waits". A batch of one entry is shown as a single read. */
 export function outcomes(...requests: readonly Asked[]) {
-  return requests.map(({ reply }) => (reply === undefined ? "waits" : (reply.result ?? "declined")));
+  return requests.map(({ reply }) => {
+    if (reply === undefined) return "waits";
+    if (reply.result === undefined) return reply.isPending ? "pending" : "declined";
+    if (!("items" in reply.result)) return reply.result;
+    const { items, ...rest } = reply.result;
+    return items.length === 1 && items[0]?.kind === "entry" ? { ...rest, entry: items[0].entry } : reply.result;
+  });
 }

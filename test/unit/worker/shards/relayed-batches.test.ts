@@ -1,79 +1,68 @@
-// Which gets of a batch are read singly, so that they go to relays, and what that leaves of the batch's reply.
+// Which parts of a batch go to relays, and what that leaves of the batch's reply.
 
 import { expect, test } from "vitest";
 import { systemKey } from "../../../../common/keys/keyspace.ts";
-import { batchByShard, RELAYED_GETS_MAX } from "../../../../worker/shards/client/batch-by-shard.ts";
+import { batchByShard } from "../../../../worker/shards/client/batch-by-shard.ts";
 import type { BatchOperation, ShardCallOptions } from "../../../../worker/shards/operations.ts";
 import { TIMED_OUT } from "../../../../worker/shards/shard-answers.ts";
-import { found, KEY, MISSING } from "./relay-world.ts";
+import { from } from "../fake-world.ts";
+import { found, itemOf, KEY, MISSING, MOVED, NEWER, TOPOLOGY } from "./relay-world.ts";
 import { createEdge } from "./relayed-edge.ts";
 
-const get = (key: string): BatchOperation => ({ kind: "get", slot: KEY.slot, key });
-const gets = (count: number) => Array.from({ length: count }, (_, at) => get(at === 0 ? KEY.key : `${at}`));
-const sized = (bytes: number) => found(1, { value: new Uint8Array(bytes) });
+const get = (key: string, slot = KEY.slot): BatchOperation => ({ kind: "get", slot, key });
+const gets = (count: number) => Array.from({ length: count }, (_, at) => get(`${at}`));
+const OF_OTHER_SHARD = get("cold", TOPOLOGY.slots.indexOf(1));
+const FROM_OTHER_SHARD = { ...MISSING, from: { ...from(0), shard: 1 } };
 
-function send(operations: readonly BatchOperation[], options: Partial<ShardCallOptions> = {}, crowded: string[] = []) {
+function send(operations: readonly BatchOperation[], options: Partial<ShardCallOptions> = {}) {
   const edge = createEdge();
-  const { requests, topology } = edge;
-  edge.crowded.note(crowded, edge.now());
-  const answer = batchByShard({ requests, topology, relayed: requests }, operations, { level: "strong", ...options });
-  return { ...edge, answer };
+  return { ...edge, answer: batchByShard(edge, operations, { level: "strong", ...options }) };
 }
 
 test.for([
-  ["one get", gets(1), 1, []],
-  ["the most gets", gets(RELAYED_GETS_MAX), 1, ["edge"]],
-  ["one get more", gets(RELAYED_GETS_MAX + 1), 0, [undefined]],
-  ["a get and a write", [...gets(1), { kind: "delete", ...KEY }], 0, [undefined]],
-] as const)("of a batch with %s, a crowded key is relayed only within the limit", ([, operations, relayed, named]) => {
-  const { asked, direct } = send(operations);
-  expect([asked.length, direct.map(({ request }) => request.isolate)]).toEqual([relayed, named]);
-});
+  ["one get", gets(1), [1], []],
+  ["many gets", gets(500), [500], []],
+  ["a get of each shard", [...gets(1), OF_OTHER_SHARD], [1], ["edge"]],
+  ["a get and a write", [...gets(1), { kind: "delete", ...KEY }], [], [undefined]],
+  ["the read of a lock", [get(systemKey("lock", "", "k"))], [], [undefined]],
+] as const)(
+  "of a batch with %s, only plain gets are relayed or count towards a crowd",
+  async ([, operations, relayed, named]) => {
+    const { asked, direct, relaysAsked } = send(operations);
+    await relaysAsked();
+    expect(asked.map(({ request }) => request.read?.keys.length)).toEqual(relayed);
+    expect(direct.map(({ request }) => request.isolate)).toEqual(named);
+  },
+);
 
-test("a relayed get keeps the batch's level and its own source, and the reply names each shard once", async () => {
-  const options = { level: "bounded", boundMs: 7, urgency: 5, nearCacheOf: () => ({ since: 3 }) } as const;
-  const { asked, direct, reply, answer } = send([get("cold"), get(KEY.key)], options);
-  expect(asked[0]?.request.read).toMatchObject({ level: "bounded", boundMs: 7, urgency: 5, nearCache: { since: 3 } });
+test("a relayed part keeps the batch's level, its share of the bytes and its own source", async () => {
+  const options = { level: "bounded", boundMs: 7, urgency: 5 } as const;
+  const more = { replyBytesMax: 4_000, nearCacheOf: () => ({ since: 3 }) };
+  const { asked, direct, reply, answer } = send([OF_OTHER_SHARD, get(KEY.key)], { ...options, ...more });
   await reply({ result: { ...found(2), level: "bounded", clockMs: 9 } });
-  direct[0]?.end({ ...MISSING, items: [{ kind: "entry" }] });
-  const from = { ...MISSING.from, isRelayed: true };
+  expect(asked[0]?.request.read).toMatchObject({ ...options, replyBytesMax: 2_000, nearCache: { since: 3 } });
+  direct[0]?.end(FROM_OTHER_SHARD);
+  const relayedFrom = { ...MISSING.from, isRelayed: true };
   expect(await answer).toEqual({
-    items: [{ kind: "entry" }, { kind: "entry", entry: found(2).entry }],
-    sources: [MISSING, { ...MISSING, level: "bounded", clockMs: 9, from }],
-    from: [from],
+    items: [{ kind: "entry" }, itemOf(found(2))],
+    sources: [FROM_OTHER_SHARD, { ...MISSING, level: "bounded", clockMs: 9, from: relayedFrom }],
+    from: [FROM_OTHER_SHARD.from, relayedFrom],
     level: "bounded",
     clockMs: 9,
   });
 });
 
-test("a refusal through a relay fails only its own key", async () => {
-  const { direct, reply, answer } = send(gets(2));
+test("a refusal through a relay fails only the keys of its shard", async () => {
+  const { direct, reply, answer } = send([...gets(1), OF_OTHER_SHARD]);
   await reply({ result: TIMED_OUT });
-  direct[0]?.end({ ...MISSING, items: [{ kind: "entry" }] });
+  direct[0]?.end(FROM_OTHER_SHARD);
   expect((await answer).items).toEqual([TIMED_OUT, { kind: "entry" }]);
 });
 
-test("relayed values share their shard's bytes in the order of the batch, whichever arrives first", async () => {
-  const { direct, reply, answer } = send(gets(4), { replyBytesMax: 4_000 }, ["1", "3"]);
-  direct[0]?.end({ ...MISSING, items: [{ kind: "entry", entry: sized(1_500).entry }] });
-  await reply({ result: sized(100) }, 2);
-  await reply({ result: sized(1_200) }, 1);
-  await reply({ result: sized(3_000) }, 0);
-  const outcomes = (await answer).items.map((item) => ("size" in item ? `without ${item.size}` : "entry"));
-  expect(outcomes).toEqual(["entry", "without 1200", "without 1500", "entry"]);
-});
-
-test("race: a value that fits is read again if it was dropped for one that does not", async () => {
-  const { direct, reply, answer } = send(gets(3), { replyBytesMax: 10_500 }, ["1", "2"]);
-  for (const at of [1, 2, 0]) await reply({ result: sized(at === 1 ? 6_000 : 5_000) }, at);
-  const fits = { kind: "entry", entry: sized(5_000).entry };
-  const items = [fits, { kind: "left_out", size: 6_000 }, fits];
-  direct[0]?.end({ ...MISSING, items });
-  expect((await answer).items).toEqual(items);
-});
-
-test("the read of a lock is neither relayed nor counted towards a crowd", () => {
-  const key = systemKey("lock", "", "k");
-  const { asked, direct } = send([get(key)], {}, [key]);
-  expect([asked, direct.map(({ request }) => request.isolate)]).toEqual([[], [undefined]]);
+test("race: a part that a relay declines because its keys have moved goes to their new owner", async () => {
+  const { direct, reply, answer } = send(gets(1));
+  await reply({ topology: NEWER, moved: [MOVED] });
+  direct[0]?.end({ ...found(1), from: FROM_OTHER_SHARD.from });
+  expect(await answer).toMatchObject({ items: [itemOf(found(1))] });
+  expect(direct).toMatchObject([{ request: { shard: MOVED.shard } }]);
 });

@@ -1,20 +1,68 @@
 // An edge whose calls to relays and to the shard the test answers.
 
 import { CallCounts } from "../../../../worker/shards/call-counts.ts";
+import { GATHER_MS } from "../../../../worker/shards/client/relay-choice.ts";
 import { RelayedRequests } from "../../../../worker/shards/client/relayed-requests.ts";
 import { SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/client/shard-client.ts";
 import type { ShardRequests } from "../../../../worker/shards/client/shard-requests.ts";
 import { CrowdedShards } from "../../../../worker/shards/crowded-shards.ts";
 import type { ClientRead, FillOptions } from "../../../../worker/shards/operations.ts";
-import type { RelayedResult, RelayNumber, RelayReply, RelayRequest } from "../../../../worker/shards/relay-protocol.ts";
+import type {
+  RelayAnswer,
+  RelayCall,
+  RelayedResult,
+  RelayReply,
+  RelayRequest,
+} from "../../../../worker/shards/relay-protocol.ts";
+import { GATHER_WAITS_MAX } from "../../../../worker/shards/rpc/request-batcher.ts";
 import { createWorld } from "../fake-world.ts";
-import { KEY, type ShardCall, scriptedRequests, TOPOLOGY } from "./relay-world.ts";
+import { forEachKey, KEY, type ShardCall, scriptedRequests, TOPOLOGY } from "./relay-world.ts";
 
-/** `KEY` is crowded for this edge. */
+/** The longest time for which a read waits for others. */
+export const GATHER_TOTAL_MS = GATHER_WAITS_MAX * GATHER_MS;
+
+/** A relay's reply, with the fields of its call's answer. An Error is thrown. */
+export type Reply = (RelayReply & Omit<RelayAnswer, "replies">) | Error;
+
+export interface RelayAsked {
+  readonly relay: number;
+  readonly call: RelayCall;
+  /** The first of the call. */
+  readonly request: RelayRequest;
+  isOpen: boolean;
+  end(answer: RelayAnswer | Error): void;
+}
+
+/** Relays that add each call to `asked`. */
+export function scriptedRelays(asked: RelayAsked[]) {
+  const ask = (relay: number, call: RelayCall) =>
+    new Promise<RelayAnswer>((resolve, reject) => {
+      const end = (answer: RelayAnswer | Error) => {
+        one.isOpen = false;
+        return answer instanceof Error ? reject(answer) : resolve(answer);
+      };
+      const one = { relay, call, request: call.requests[0] as RelayRequest, isOpen: true, end };
+      asked.push(one);
+    });
+  return { ask, isolate: () => "edge" };
+}
+
+/** Gives each request of the call this reply. */
+export function replyTo({ call, end }: RelayAsked, reply: Reply): void {
+  if (reply instanceof Error) {
+    end(reply);
+    return;
+  }
+  const { width, topology, result, ...rest } = reply;
+  const resultOf = ({ read }: RelayRequest) => (result && read ? forEachKey(result, read.keys.length) : result);
+  end({ width, topology, replies: call.requests.map((request) => ({ ...rest, result: resultOf(request) })) });
+}
+
+/** Shard 0, which has `KEY`, is crowded for this edge. */
 export function createEdge(times = SHARD_CLIENT_DEFAULTS) {
   const { clock, topology } = createWorld(TOPOLOGY);
   const direct: ShardCall[] = [];
-  const asked: (RelayNumber & { request: RelayRequest; end(reply: RelayReply | Error): void })[] = [];
+  const asked: RelayAsked[] = [];
   /** `skewMs` also lets time pass without the timers, as for requests that have ended early. */
   const world = { skewMs: 0, random: 0 };
   const [counts, crowded, now] = [new CallCounts(), new CrowdedShards(), () => clock.nowMs + world.skewMs];
@@ -23,29 +71,27 @@ export function createEdge(times = SHARD_CLIENT_DEFAULTS) {
   /** The leases that the edge has offered for release, each with the result of its fill. */
   const offered: unknown[] = [];
   const releaseIfUnused = async (_: unknown, token: number, result: unknown) => offered.push([token, await result]);
-  const scripted = scriptedRequests(direct);
-  const batch = (_shard: number, _view: unknown, _operations: unknown, options: object) => scripted.read(options);
   const requests = new RelayedRequests({
-    direct: { ...scripted, batch, withDeadline, releaseIfUnused } as unknown as ShardRequests,
-    relays: {
-      ask: (to, request) =>
-        new Promise((resolve, reject) => {
-          asked.push({ ...to, request, end: (reply) => (reply instanceof Error ? reject(reply) : resolve(reply)) });
-        }),
-      isolate: () => "edge",
-    },
+    direct: { ...scriptedRequests(direct), withDeadline, releaseIfUnused } as unknown as ShardRequests,
+    relays: scriptedRelays(asked),
     topology,
     context: { timers: clock, now, random: () => world.random, times, counts, crowded, maybeInstall },
   });
-  crowded.note([KEY.key], now());
+  crowded.note(0, now());
   return {
     ...{ clock, topology, requests, direct, asked, offered, world, counts, crowded, now },
     read: (more: Partial<ClientRead> = {}) => requests.read({ ...KEY, level: "strong", ...more }),
-    fill: (more: Partial<FillOptions> = {}) =>
-      requests.fill({ ...KEY, leaseMs: 9_000, waitMs: 3_000, isEarly: false, holder: "me", ...more }, false),
-    /** Answers a request to a relay. Default: the last. */
-    reply: async (reply: RelayReply | Error, at = -1) => {
-      asked.at(at)?.end(reply);
+    fill: (more: Partial<FillOptions> = {}, expectsMiss = true) =>
+      requests.fill({ ...KEY, leaseMs: 9_000, waitMs: 3_000, isEarly: false, holder: "me", ...more }, expectsMiss),
+    /** Lets the reads leave, and returns the relay of each call so far. */
+    relaysAsked: async () => {
+      await clock.pass(GATHER_TOTAL_MS);
+      return asked.map(({ relay }) => relay);
+    },
+    /** Waits for a call to a relay, and answers it. Default: the last. */
+    reply: async (reply: Reply, at = -1) => {
+      await clock.when(() => asked.at(at)?.isOpen === true);
+      replyTo(asked.at(at) as RelayAsked, reply);
       await clock.pass(0);
     },
   };

@@ -1,7 +1,6 @@
 // The edge refuses callers with a fallback only while a probe shows that their shard is down.
 
 import { expect, test } from "vitest";
-import { systemKey } from "../../../../common/keys/keyspace.ts";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
 import { PROBE_MS, ShardCircuits, SLOW_MS } from "../../../../worker/shards/client/shard-circuits.ts";
 import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
@@ -60,23 +59,24 @@ test("a batch still serves the keys of other shards", async () => {
   expect(items).toMatchObject([{ status: "unavailable" }, { kind: "entry" }]);
 });
 
-test("race: a batch and a probe that wait for relays open only the circuit of the crowded keys", async () => {
+test("race: a batch and a probe that wait for relays open only the circuit of the crowded shard", async () => {
   const relays = { ask: () => new Promise<never>(() => {}), isolate: () => "edge" };
-  const world = { ...createWorld(buildTopology({ ...CLUSTER, shards: 1 })), crowded: new CrowdedShards(), relays };
-  const [crowded, other] = [target("crowded"), target("other")];
-  world.crowded.note([crowded.key, systemKey("lock", "", "probe 0")], world.now());
-  world.port.onRead = () => OK;
-  world.port.onBatch = () => ({ status: "ok", level: "strong", from: from(0), clockMs: 0, items: [{ kind: "entry" }] });
+  const world = { ...createWorld(buildTopology({ ...CLUSTER, shards: 2 })), crowded: new CrowdedShards(), relays };
+  const targets = [..."abcdefghijklmnop"].map((key) => target(key));
+  const keys = [0, 1].map(
+    (shard) => targets.find(({ slot }) => world.topology.view.ownerOf(slot).shard === shard) ?? expect.unreachable(),
+  );
+  const by = from(0, "leader", 1, 1, 1);
+  world.crowded.note(0, world.now());
+  world.port.onRead = () => readOk(by);
+  world.port.onBatch = () => ({ status: "ok", level: "strong", from: by, clockMs: 0, items: [{ kind: "entry" }] });
   const plain = createShardClient(world);
   const client = new ShardCircuits(plain, world).guard(plain, 1_750);
   void client.batch(
-    [
-      { kind: "get", ...crowded },
-      { kind: "get", ...other },
-    ],
+    keys.map((key) => ({ kind: "get", ...key })),
     { level: "strong" },
   );
   await world.clock.pass(SLOW_MS + PROBE_MS);
-  const results = await Promise.all([crowded, other].map((key) => client.read({ ...key, level: "strong" })));
+  const results = await Promise.all(keys.map((key) => client.read({ ...key, level: "strong" })));
   expect(results.map(({ status }) => status)).toEqual(["unavailable", "ok"]);
 });

@@ -699,7 +699,7 @@ describe("a topology that has moved on", () => {
     const world = createWorld(older);
     const epochs: number[] = [];
     const crowded = new CrowdedShards(() => epochs.push(world.topology.view.epoch));
-    const refusal = { status: "wrong_owner", topology: newer, crowdedKeys: [KEY] } as const;
+    const refusal = { status: "wrong_owner", topology: newer, isCrowded: true } as const;
     world.port.onRead = ({ shard }) => (shard === 0 ? refusal : readOk(from(0, "leader", 1, 1, 1)));
     await createShardClient({ ...world, crowded }).read(STRONG);
     expect(epochs).toEqual([1]);
@@ -953,7 +953,7 @@ it("a quorum read that leaves early still keeps the next call from the silent le
   expect(port.asked("read")).not.toContain(0);
 });
 
-it("the result of a quorum read says that its replica was busy, so that a late one keeps the mark of its key", async () => {
+it("the result of a quorum read says that its replica was busy", async () => {
   const { client, port, clock } = setUp();
   const result = { items: [{ kind: "entry" }], isPending: false, voters: ["0", "1", "2"], clockMs: 0 } as const;
   const state = { status: "ok", role: "follower", term: 3, last: { term: 3, index: 8 }, askLeaderMs: 0 } as const;

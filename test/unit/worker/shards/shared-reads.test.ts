@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { adopterOf } from "../../../../common/keys/fill-holder.ts";
-import type { TopologyView } from "../../../../routing/topology/topology-view.ts";
+import { buildTopology } from "../../../../routing/topology/topology.ts";
+import { TopologyView } from "../../../../routing/topology/topology-view.ts";
 import { CallCounts } from "../../../../worker/shards/call-counts.ts";
 import { Fills } from "../../../../worker/shards/client/fills.ts";
 import { SHARD_CLIENT_DEFAULTS as times } from "../../../../worker/shards/client/shard-client.ts";
@@ -10,6 +11,7 @@ import { OVERDUE_AFTER_MS_MIN } from "../../../../worker/shards/following.ts";
 import type { ClientRead, FillOptions } from "../../../../worker/shards/operations.ts";
 import { TIMED_OUT, TOPOLOGY_UNSTABLE } from "../../../../worker/shards/shard-answers.ts";
 import { ManualClock } from "../../../support/manual-clock.ts";
+import { CLUSTER } from "../fake-world.ts";
 
 const KEY = { slot: 1, key: "k" };
 const VALUE = new Uint8Array(10);
@@ -24,7 +26,13 @@ function setUp() {
   const clock = new ManualClock();
   const calls: { readonly request: unknown; readonly resolve: (result: never) => void }[] = [];
   const send = (request: unknown) => new Promise<never>((resolve) => calls.push({ request, resolve }));
-  const world = { view: {} as TopologyView, skewMs: 0, keptAlive: 0, pauseMs: 0, isRelayed: false };
+  const world = {
+    view: new TopologyView(buildTopology(CLUSTER)),
+    skewMs: 0,
+    keptAlive: 0,
+    pauseMs: 0,
+    isRelayed: false,
+  };
   const counts = new CallCounts();
   const context = { timers: clock, now: () => clock.nowMs + world.skewMs, times, background: () => world.keptAlive++ };
   const groupOf = () => ({ pauseMs: () => world.pauseMs });
@@ -77,7 +85,7 @@ describe("strong reads of one key", () => {
     expect([await first, await second]).toEqual([found(1), found(1)]);
   });
 
-  it("do not pause for a window if the key is crowded, because they go to a relay", () => {
+  it("do not pause for a window if the shard is crowded, because they go to a relay", () => {
     const { read, calls, world } = setUp();
     world.pauseMs = 1_000;
     world.isRelayed = true;

@@ -1,0 +1,47 @@
+// The marks of crowded shards and of the number of relays, and how isolates pass them on.
+
+import { expect, test } from "vitest";
+import {
+  CROWDED_MS,
+  CrowdedShards,
+  NEW_MARK_INTERVAL_MS,
+  SHARE_INTERVAL_MS,
+} from "../../../../worker/shards/crowded-shards.ts";
+import { RELAYS, RELAYS_MAX } from "../../../../worker/shards/relay-protocol.ts";
+
+test("race: the edge's own failures are not shared, but renew a mark of a replica", () => {
+  const crowded = new CrowdedShards();
+  crowded.note(0, 0);
+  for (const shard of [0, 1]) crowded.noteFailure(shard, "strong", 1);
+  expect([crowded.has(1, 2), crowded.hasFailed(1, "strong", 2)]).toEqual([false, true]);
+  expect(crowded.marksAt(CROWDED_MS)).toEqual([["shard 0", 1]]);
+});
+
+test.each([
+  { marks: "a renewed mark", shards: [0, 0, 0], intervalMs: SHARE_INTERVAL_MS },
+  { marks: "new marks", shards: [0, 1, 0], intervalMs: NEW_MARK_INTERVAL_MS },
+])("an isolate shares $marks at most once in $intervalMs ms", ({ shards, intervalMs }) => {
+  const sharedMs: number[] = [];
+  let nowMs = 0;
+  const crowded = new CrowdedShards(() => sharedMs.push(nowMs));
+  for (nowMs of [0, intervalMs - 1, intervalMs]) crowded.note(shards.shift() ?? 0, nowMs);
+  expect(sharedMs).toEqual([0, intervalMs]);
+});
+
+test("an adopted mark ends when its original does, and replaces no newer one", () => {
+  const [first, second] = [new CrowdedShards(), new CrowdedShards()];
+  for (const shard of [0, 1]) first.note(shard, 0);
+  second.note(1, 1_000);
+  second.adopt(first.marksAt(CROWDED_MS - 1));
+  expect([CROWDED_MS - 1, CROWDED_MS].map((nowMs) => second.has(0, nowMs))).toEqual([true, false]);
+  expect(second.marksAt(CROWDED_MS)).toEqual([["shard 1", 1_000]]);
+});
+
+test("the largest width counts until it is CROWDED_MS old, also in an isolate that adopts it", () => {
+  const [first, second] = [new CrowdedShards(), new CrowdedShards()];
+  first.noteWidth(2 * RELAYS_MAX, 0);
+  first.noteWidth(2 * RELAYS, 1);
+  second.adopt(first.marksAt(1));
+  const widths = [-1, 0, 1].map((ms) => second.widthAt(CROWDED_MS + ms));
+  expect(widths).toEqual([RELAYS_MAX, 2 * RELAYS, RELAYS]);
+});
