@@ -260,17 +260,20 @@ describe("the requests of one call", () => {
   it.each([
     { lateMs: HOLD_MS - 1, expected: found(2) },
     { lateMs: HOLD_MS, expected: "waits" },
-  ])("race: leave a pending one's answer for HOLD_MS, here collected after $lateMs ms", async ({ lateMs, expected }) => {
-    const { call, readOf, answer, clock, calls } = createRelay();
-    const slow = readOf(of("locked"));
-    call([slow, readOf()], { isolate: "edge" });
-    await answer(batchOf(SET_APART, itemOf(found(1))));
-    await answer(found(2));
-    await clock.pass(lateMs);
-    const again = call([{ ...slow, isRepeated: true }], { isolate: "edge" });
-    await clock.pass(0);
-    expect([outcomes(...again), calls.length]).toEqual([[expected], expected === "waits" ? 1 : 0]);
-  });
+  ])(
+    "race: leave a pending one's answer for HOLD_MS, here collected after $lateMs ms",
+    async ({ lateMs, expected }) => {
+      const { call, readOf, answer, clock, calls } = createRelay();
+      const slow = readOf(of("locked"));
+      call([slow, readOf()], { isolate: "edge" });
+      await answer(batchOf(SET_APART, itemOf(found(1))));
+      await answer(found(2));
+      await clock.pass(lateMs);
+      const again = call([{ ...slow, isRepeated: true }], { isolate: "edge" });
+      await clock.pass(0);
+      expect([outcomes(...again), calls.length]).toEqual([[expected], expected === "waits" ? 1 : 0]);
+    },
+  );
 
   it("race: are not confused with the waiting ones of another client in the same isolate", async () => {
     const { read, answer } = createRelay();

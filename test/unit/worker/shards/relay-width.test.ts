@@ -30,7 +30,8 @@ interface Load {
 function neededAfter(load: Load, estimate = new Width()): number {
   const { relays, width = RELAYS, keys = 1, startMs = START_MS, seconds = 20, arrivalOf = (ms) => ms } = load;
   const stepMs = (1_000 * width) / (relays * RELAY_CALLS_PER_SECOND);
-  for (let ms = startMs; ms < startMs + 1_000 * seconds; ms += stepMs) estimate.note({ isolate: load.isolate ?? `${ms}`, keys, width, sentMs: ms }, arrivalOf(ms));
+  for (let ms = startMs; ms < startMs + 1_000 * seconds; ms += stepMs)
+    estimate.note({ isolate: load.isolate ?? `${ms}`, keys, width, sentMs: ms }, arrivalOf(ms));
   return estimate.needed;
 }
 

@@ -6,7 +6,8 @@ import type {
   BatchRequest,
   FillOk,
   FillState,
-  ReadEntry, ReadHints,
+  ReadEntry,
+  ReadHints,
 } from "../../../../durable/wire/protocol.ts";
 import { buildTopology, type Topology } from "../../../../routing/topology/topology.ts";
 import { CallCounts } from "../../../../worker/shards/call-counts.ts";
