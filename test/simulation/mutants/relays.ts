@@ -16,4 +16,12 @@ export const RELAYS: readonly Mutant[] = [
     },
     deployment: { workloads: ["hits"], faults: [] },
   },
+  {
+    name: "merged-read-passes-intent",
+    mistake: "a relay's batch reads a key that a transaction has locked",
+    file: "durable/shard/reads/merged-path.ts",
+    find: "access.wouldWait([key], { ...view, maxStaleMs }, level)",
+    replace: "false",
+    deployment: { workloads: ["hits"], faults: ["late_commits"] },
+  },
 ];

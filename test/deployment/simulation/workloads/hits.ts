@@ -14,6 +14,7 @@ import { strainClocks } from "../clocks.ts";
 import { boundMsOf, drawConsistency, drawVariant } from "../draw.ts";
 import type { Edge, Visit } from "../visit.ts";
 import type { World } from "../world.ts";
+import { delayReplyToRelay } from "./hits/late-reply.ts";
 import { type MovePorts, MoveReads } from "./hits/moves.ts";
 import { type Method, readKeys } from "./hits/reads.ts";
 import { IN_FLIGHT_MS, judgeKey, type Read, type Write } from "./hits/rules.ts";
@@ -158,10 +159,16 @@ class Hits implements Workload {
       for (let count = 0; count < RELAYED_READS_MAX && !isWritten; count++) await read(reader);
     };
     const writeAndRead = async () => {
-      await world.sleep(random.between(0, 200));
+      await delayReplyToRelay(world, reader.region, key);
+      // A leader without a lease reads only after a round, and might then see the write.
+      await world.sleep(random.between(0, 80));
       await this.#request(writer, (visit) => this.#write(visit, "set", [key]));
       isWritten = true;
-      await read(neighbour);
+      // The neighbour may have left the reader's relay. A batch does not wait for the call that its isolate has in flight.
+      await Promise.all([
+        read(neighbour),
+        this.#request(reader, (visit) => this.#read(visit, key, "strong", "getMany")),
+      ]);
     };
     await Promise.all([keepReading(), writeAndRead()]);
   }
