@@ -66,7 +66,8 @@ describe("an edge", () => {
     for (const isCrowded of [true, undefined] as const) {
       await clock.pass(CROWDED_MS - GATHER_MS - 1);
       void read();
-      await reply({ result: { ...found(1), isCrowded } });
+      const result = { ...found(1), isCrowded };
+      await reply({ result });
     }
     expect([0, 1, -2 * CROWDED_MS].map((ms) => crowded.has(0, now() + ms))).toEqual([true, false, false]);
   });
