@@ -3,6 +3,7 @@
 import { expect } from "vitest";
 import type { GetOptions, Halo } from "../../client/index.ts";
 import type { Region } from "../../routing/regions/region.ts";
+import { slotOf } from "../../routing/slots.ts";
 import { RELAYS } from "../../worker/shards/relay-protocol.ts";
 import { isRelay, type ObjectCall, type Variables } from "../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../support/platform/fixture.ts";
@@ -62,6 +63,18 @@ export async function expectRelayed(cluster: Cluster, work: () => Promise<unknow
 
 export function readAll(crowd: readonly Halo[], key = "k", options: GetOptions = {}): Promise<unknown[]> {
   return Promise.all(crowd.map((halo) => halo.get(key, options)));
+}
+
+/** Returns the first of the keys `key:0`, `key:1` and so on that each shard owns. */
+export async function keyOfEachShard({ operator }: Cluster): Promise<string[]> {
+  const owners = await operator.slots();
+  const keys = Array.from({ length: 64 }, (_, at) => `key:${at}`);
+  return [...new Set(owners)].sort().map((shard) => keys.find((key) => owners[slotOf(key)] === shard) as string);
+}
+
+/** Whether the call's arguments contain this text, such as a key or a field. */
+export function mentions({ args }: ObjectCall, text: string): boolean {
+  return JSON.stringify(args).includes(text);
 }
 
 /** Returns the sum of `halo_replica_relayed_reads_total`. */

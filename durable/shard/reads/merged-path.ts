@@ -24,6 +24,9 @@ import type { ReadMeter } from "./read-meter.ts";
 import type { RegionReads } from "./region-reads.ts";
 import { isOmitted, shown } from "./shown.ts";
 
+/** A relay may add a whole batch to a call that is almost full. */
+export const MERGED_GETS_MAX = 2 * BATCH_OPERATIONS_MAX;
+
 const SET_APART: BatchItem = { kind: "not_done", reason: "the key needs a call of its own" };
 
 type Get = RowPosition & MergedGet;
@@ -45,8 +48,8 @@ export class MergedPath {
   async read(request: BatchRequest, { gets: own, maxStaleMs }: MergedGets): Promise<BatchReply> {
     const { access, guard } = this.#deps;
     const { epoch, level, operations } = request;
-    if (operations.length > BATCH_OPERATIONS_MAX || operations.some(({ kind }) => kind !== "get"))
-      return { status: "invalid", reason: `a merged batch has at most ${BATCH_OPERATIONS_MAX} gets, and no write` };
+    if (operations.length > MERGED_GETS_MAX || operations.some(({ kind }) => kind !== "get"))
+      return { status: "invalid", reason: `a merged batch has at most ${MERGED_GETS_MAX} gets, and no write` };
     const gets = operations.map(({ slot, key }, at): Get => ({ slot, key, readers: 0, ...own[at] }));
     const staying = gets.filter(({ slot }) => guard.followableMove(slot, epoch) === undefined);
     const awaited = staying.filter(({ isAwaited }) => isAwaited);

@@ -3,14 +3,10 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { UnreadableError } from "../../../durable/persistence/port/damage.ts";
 import { TOGETHER_BYTES_MAX } from "../../../durable/shard/reads/batched-reads.ts";
+import { MERGED_GETS_MAX } from "../../../durable/shard/reads/merged-path.ts";
 import { Store } from "../../../durable/store/store.ts";
 import { KEY_WORK } from "../../../durable/wire/pressure.ts";
-import {
-  BATCH_OPERATIONS_MAX,
-  type BatchReply,
-  type BatchRequest,
-  type MergedGet,
-} from "../../../durable/wire/protocol.ts";
+import type { BatchReply, BatchRequest, MergedGet } from "../../../durable/wire/protocol.ts";
 import { THRESHOLDS } from "../../../routing/autopilot/thresholds.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { getOf, target } from "../../simulation/transactions/requests.ts";
@@ -177,7 +173,7 @@ describe("a merged batch", () => {
 
   test("is invalid with a write, or with too many gets", async () => {
     const leader = await leaderWith({ k: "v" });
-    const lists = [[{ kind: "delete", ...target("k") } as const], Array(BATCH_OPERATIONS_MAX + 1).fill(getOf("k"))];
+    const lists = [[{ kind: "delete", ...target("k") } as const], Array(MERGED_GETS_MAX + 1).fill(getOf("k"))];
     for (const operations of lists) expect(await atOnce(leader, { k: {} }, { operations })).toBe("invalid");
     expect(await atOnce(leader, { k: {} })).toEqual(["v"]);
   });

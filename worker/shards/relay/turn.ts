@@ -1,6 +1,5 @@
 // Pure. Which readers of a lane its next call serves, and when those that it leaves behind are refused.
 
-import { BATCH_OPERATIONS_MAX } from "../../../durable/wire/protocol.ts";
 import type { RelayedRead } from "../relay-protocol.ts";
 import type { Caller } from "./caller.ts";
 
@@ -15,7 +14,7 @@ export function planTurn<Reader extends Queued>(readers: readonly Reader[], keys
   const [served, behind]: [Reader[], Reader[]] = [[], []];
   for (const reader of inFairOrder(readers, keysMax)) {
     const added = reader.read.keys.filter(({ key }) => !keys.has(key));
-    const fits = added.length === 0 || (keys.size < keysMax && keys.size + added.length <= BATCH_OPERATIONS_MAX);
+    const fits = added.length === 0 || keys.size < keysMax;
     (fits ? served : behind).push(reader);
     if (fits) for (const { key } of added) keys.add(key);
   }
@@ -23,8 +22,8 @@ export function planTurn<Reader extends Queued>(readers: readonly Reader[], keys
 }
 
 /**
- * Orders by urgency, and lets the tenants of one urgency take turns. What a tenant wants beyond half of a call comes last, so
- * that it cannot fill the lane by calling its reads urgent.
+ * Orders by urgency, and lets the tenants of one urgency take turns. A read that takes its tenant beyond half of a call comes
+ * last, so that no tenant can fill the lane with long batches, or by calling its reads urgent.
  */
 function inFairOrder<Reader extends Queued>(readers: readonly Reader[], keysMax: number): readonly Reader[] {
   const keysOfTenants = new Map<string, number>();
@@ -32,8 +31,9 @@ function inFairOrder<Reader extends Queued>(readers: readonly Reader[], keysMax:
     .toSorted((one, other) => one.urgency - other.urgency)
     .map((reader) => {
       const keysBefore = keysOfTenants.get(reader.tenant) ?? 0;
-      keysOfTenants.set(reader.tenant, keysBefore + reader.read.keys.length);
-      return { reader, keysBefore, excess: Number(keysBefore >= keysMax / 2) };
+      const keysAfter = keysBefore + reader.read.keys.length;
+      keysOfTenants.set(reader.tenant, keysAfter);
+      return { reader, keysBefore, excess: Number(keysAfter > keysMax / 2) };
     })
     .sort(
       (one, other) =>

@@ -2,6 +2,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { MERGED_GETS_MAX } from "../../../../durable/shard/reads/merged-path.ts";
 import { BATCH_OPERATIONS_MAX } from "../../../../durable/wire/protocol.ts";
 import { Backlog, planTurn, STANDING_MS } from "../../../../worker/shards/relay/turn.ts";
 
@@ -37,10 +38,16 @@ test("a tenant's own urgent readers come before its older ones, and it gets what
   expect(servedOf(4, readersOf("a", 9), [reader(["urgent"], "a", 0)])).toBe("urgent a0 a1 a2");
 });
 
-test("a call never has more keys than a batch may have", () => {
-  const large = (name: string) => reader(keysOf(readersOf(name, BATCH_OPERATIONS_MAX - 1)));
-  const readers = [large("a"), large("b"), reader(["small"])];
-  expect(planTurn(readers, BATCH_OPERATIONS_MAX).behind).toEqual([readers[1]]);
+test("a batch that would fill a call comes after the reads of other tenants, however urgent it is", () => {
+  expect(servedOf(4, [reader([..."wxyz"], "a", 0)], readersOf("b", 1))).toBe("b0 w x y z");
+});
+
+test("a call that is not full takes the longest batch, and never has more keys than a replica accepts", () => {
+  const large = (name: string, count: number) => reader(keysOf(readersOf(name, count)));
+  const readers = [large("a", BATCH_OPERATIONS_MAX - 1), large("b", BATCH_OPERATIONS_MAX), reader(["small"])];
+  const { served, behind } = planTurn(readers, BATCH_OPERATIONS_MAX);
+  expect(behind).toEqual([readers[2]]);
+  expect(keysOf(served).length).toBeLessThanOrEqual(MERGED_GETS_MAX);
 });
 
 test("each reader is served or left behind, and is left only by a full call that lacks one of its keys", () => {
@@ -52,7 +59,10 @@ test("each reader is served or left behind, and is left only by a full call that
       const { served, behind } = planTurn(all, keysMax);
       const called = keysOf(served);
       expect([served.length + behind.length, new Set([...served, ...behind]).size]).toEqual([all.length, all.length]);
-      expect(served[0]?.urgency).toBe(Math.min(...all.map(({ urgency }) => urgency)));
+      // Only a tenant that wants more than half of the call may lose its precedence.
+      const wantedBy = (name: string) => all.flatMap(({ tenant, read }) => (tenant === name ? read.keys : [])).length;
+      const preceding = all.filter(({ tenant }) => tenant === served[0]?.tenant || wantedBy(tenant) <= keysMax / 2);
+      expect(served[0]?.urgency).toBe(Math.min(...preceding.map(({ urgency }) => urgency)));
       // Only the last reader that adds keys may exceed the limit.
       expect(called.length).toBeLessThan(keysMax + 3);
       for (const left of behind) {
