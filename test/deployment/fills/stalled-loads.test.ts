@@ -121,7 +121,7 @@ test.for([0, 1])("a relay keeps a used lease whose first reply is delayed, after
     const clients = crowdOf(cluster);
     await untilRelayed(cluster, () => Promise.all(clients.map((client) => client.get("k"))));
     await halo.set("other", 1);
-    // After an unstored load, the leader answers `pass`, which does not name the lease's holder.
+    // After an unstored load, the leader answers others with `pass`, which does not name the lease's holder.
     for (let at = 0; at < unstored; at++) await halo.getOrSet("k", ({ skip }) => skip());
     let delayed: string | undefined;
     for (const object of deployment.objects.values()) {
