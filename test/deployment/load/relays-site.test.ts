@@ -2,17 +2,20 @@
 
 import { expect, test } from "vitest";
 import type { Halo } from "../../../client/index.ts";
-import { slotOf } from "../../../routing/slots.ts";
 import { CROWDED_MS, SHARE_INTERVAL_MS } from "../../../worker/shards/crowded-shards.ts";
+import { REPLICA_WINDOW } from "../../../worker/shards/limit/window.ts";
 import { overloaded } from "../../simulation/call-errors.ts";
 import { isRelay, type ObjectCall, ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
 import { withCluster } from "../../support/platform/fixture.ts";
+import { callsDuring } from "../../support/platform/homes.ts";
 import { releaseWith } from "../../support/platform/isolate.ts";
 import {
   crowdOf,
   edgeCallsDuring,
   expectRelayed,
+  keyOfEachShard,
   LOW_THRESHOLDS,
+  mentions,
   ONE_SHARD,
   readAll,
   relaysOf,
@@ -36,83 +39,65 @@ test("the keys of a crowded getMany go to relays, and see each write", () =>
     }
   }));
 
-test("a key is found crowded in batches that all differ, whose other keys stay direct", () =>
+test("a shard is found crowded by batches that have no key in common", () =>
   withLowThresholds({}, async (cluster) => {
     const crowd = crowdOf(cluster, undefined, 2);
-    await cluster.halo.set("k", 1);
     let users = 0;
-    const read = async (halo: Halo) => expect(await halo.getMany(["k", `user:${users++}`])).toEqual([1, undefined]);
-    for (let round = 0; round < 4; round++) await Promise.all(crowd.map(read));
-    const { relayed, direct } = await edgeCallsDuring(cluster, () => Promise.all(crowd.map(read)));
-    const naming = (calls: typeof direct, text: string) =>
-      calls.filter(({ args }) => JSON.stringify(args).includes(text));
-    expect([relayed.length, naming(relayed, "user:").length, naming(direct, '\\"k\\"').length]).toEqual([2, 0, 0]);
+    const read = async (halo: Halo) =>
+      expect(await halo.getMany([`user:${users}`, `cart:${users++}`])).toEqual([undefined, undefined]);
+    expect(await untilRelayed(cluster, () => Promise.all(crowd.map(read)))).toHaveLength(2);
+  }));
+
+test("after a moment of overload, a bounded getMany on four shards makes one call to a relay, until the marks end", () =>
+  withCluster({ HALO_SHARDS: "4" }, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    const keys = Array.from({ length: 40 }, (_, at) => `product:${at}`);
+    const read = async () =>
+      expect(await halo.getMany(keys, { consistency: { boundedMs: 1_000 } })).toEqual(keys.map(() => 1));
+    await halo.setMany(keys.map((key) => [key, 1] as const));
+    await time.pass(2_000);
+    const endMs = time.nowMs + 300;
+    deployment.onCall = ({ from }) => from === "edge" && time.nowMs < endMs && Promise.reject(overloaded());
+    await read().catch(() => undefined);
+    await time.pass(6_000);
+    const { relayed, direct } = await edgeCallsDuring(cluster, read);
+    expect([relayed.length, direct]).toEqual([1, []]);
+    await time.pass(CROWDED_MS);
+    expect((await edgeCallsDuring(cluster, read)).relayed).toEqual([]);
+  }));
+
+test("crowded shards share the relays of the region, and the part of a batch for any other shard stays direct", () =>
+  withLowThresholds({ HALO_SHARDS: "3", HALO_REPLICAS: "1" }, async (cluster) => {
+    const { halo } = cluster;
+    const crowd = crowdOf(cluster, undefined, 2);
+    const keys = await keyOfEachShard(cluster);
+    await halo.setMany(keys.map((key) => [key, key]));
+    for (const shard of [0, 2]) await untilRelayed(cluster, () => readAll(crowd, keys[shard]));
+    const calls = await callsDuring(cluster, async () => expect(await halo.getMany(keys)).toEqual(keys));
+    const nameOf = (name: string) => (isRelay(name) ? "relay" : (/:(s\d):/.exec(name)?.[1] ?? name));
+    const routes = calls.map(({ from, to }) => `${nameOf(from)} to ${nameOf(to)}`);
+    expect(routes.sort()).toEqual(["edge to relay", "edge to s1", "relay to s0", "relay to s2"]);
   }));
 
 test.for([
-  [16, 16],
-  [17, 0],
-] as const)(
-  "after a moment of overload, a bounded getMany of %i keys on four shards makes %i calls to relays",
-  ([size, calls]) =>
-    withCluster({ HALO_SHARDS: "4" }, async (cluster) => {
-      const { deployment, halo, time } = cluster;
-      const keys = Array.from({ length: size }, (_, at) => `product:${at}`);
-      const read = () => halo.getMany(keys, { consistency: { boundedMs: 1_000 } });
-      await halo.setMany(keys.map((key) => [key, 1] as const));
-      await time.pass(2_000);
-      const endMs = time.nowMs + 300;
-      deployment.onCall = ({ from }) =>
-        from === "edge" && time.nowMs < endMs ? Promise.reject(overloaded()) : undefined;
-      await read().catch(() => undefined);
-      await time.pass(6_000);
-      const { relayed, direct } = await edgeCallsDuring(cluster, async () =>
-        expect(await read()).toEqual(keys.map(() => 1)),
-      );
-      expect(new Set(relayed.map(({ args }) => JSON.stringify(args).match(/product:\d+/)?.[0])).size).toBe(calls);
-      expect(direct.length).toBeLessThanOrEqual(12);
-    }),
-);
-
-test("a batch of 24 keys uses no relay, although an open circuit has refused about half of them", () =>
-  withCluster({ HALO_SHARDS: "2" }, async (cluster) => {
+  ["read", async (halo: Halo) => [await halo.get("late:1")], [1]],
+  ["batch", (halo: Halo) => halo.getMany(["late:1", "late:2"]), [1, 2]],
+] as const)("a direct %s that is late hands over to a relay once its shard is marked", ([, read, values]) =>
+  withLowThresholds({}, async (cluster) => {
     const { deployment, halo, time } = cluster;
-    const keys = Array.from({ length: 24 }, (_, at) => `product:${at}`);
-    await halo.setMany(keys.map((key) => [key, 1] as const));
-    const headers = {
-      Authorization: `Bearer ${TOKEN}`,
-      "Content-Type": "application/json",
-      "Halo-Fallback-After": "1000",
-    };
-    const body = JSON.stringify({ operations: keys.map((key) => ({ op: "get", key })) });
-    const read = async () => (await deployment.fetch(`${ORIGIN}/v1/batch`, { method: "POST", headers, body })).text();
-    let [relayed, overloadEndMs] = [0, 0];
-    deployment.onCall = ({ from, to, args }) => {
-      if (from !== "edge") return undefined;
-      if (isRelay(to)) return JSON.stringify(args).includes("product:") && relayed++;
-      if (to.includes(":s0:")) return new Promise(() => {});
-      return time.nowMs < overloadEndMs && Promise.reject(overloaded());
-    };
-    await read();
-    overloadEndMs = time.nowMs + 300;
-    await read();
-    await time.pass(2_000);
-    await read();
-    const sentMs = time.nowMs;
-    await read();
-    expect(time.nowMs - sentMs, "the open circuit refuses at once").toBeLessThan(1_000);
-    expect(relayed).toBe(0);
-  }));
-
-test("each shard with a crowded key has its own relays, and any other has none", () =>
-  withLowThresholds({ HALO_SHARDS: "3", HALO_REPLICAS: "1" }, async (cluster) => {
     const crowd = crowdOf(cluster, undefined, 2);
-    const owners = await cluster.operator.slots();
-    const keyIn = (shard: number) => [..."abcdefghijkl"].find((key) => owners[slotOf(key)] === shard);
-    await cluster.halo.get(keyIn(1) as string);
-    for (const shard of [0, 2]) await untilRelayed(cluster, () => readAll(crowd, keyIn(shard)));
-    expect(new Set(relaysOf(cluster).map(({ name }) => name.split(":").at(-2)))).toEqual(new Set(["0", "2"]));
-  }));
+    await halo.setMany([1, 2].map((value) => [`late:${value}`, value]));
+    deployment.onCall = (call) =>
+      call.from === "edge" && !isRelay(call.to) && mentions(call, "late:") && new Promise(() => {});
+    const late = read(crowd[0] as Halo);
+    await untilRelayed(cluster, () => readAll(crowd));
+    const { direct } = await edgeCallsDuring(cluster, async () => {
+      expect(await late).toEqual(values);
+      await time.pass(5_000);
+    });
+    expect(direct.filter((call) => mentions(call, "late:"))).toEqual([]);
+  }),
+);
 
 test.for(["guessed", "published"])("a new isolate takes the marks of its data centre, whose topology is %s", (kind) =>
   withCluster({ ...ONE_SHARD, HALO_SHARDS: "2", HALO_REPLICAS: "1" }, async (cluster) => {
@@ -172,35 +157,26 @@ test("the probes of many circuits meet in relays while their shard is slow, and 
     const crowd = crowdOf(cluster, undefined, 6);
     const readEach = () => Promise.all(crowd.map((one) => one.getOrSet("k", () => 2, { onError() {} })));
     await untilRelayed(cluster, readEach);
-    /** The routes of the probes of each isolate. The crowd's isolates come first. */
-    const probes = new Map<string | undefined, string[]>();
-    deployment.onCall = (call) => {
-      const { from, to, args } = call;
-      const isolate = JSON.stringify(args).match(/isolate[\\":]+(\w+)/)?.[1];
-      if (isProbe(call)) probes.set(isolate, [...(probes.get(isolate) ?? []), isRelay(to) ? "relayed" : "direct"]);
-      return !isRelay(to) && (from === "edge" || isRelay(from)) && time.pass(2_000);
-    };
-    const routesAt = (at: number) => [...probes.values()].slice(0, 6).map((routes) => routes.at(at));
-    // New isolates arrive meanwhile. Otherwise the relays and the last isolate that probes directly may make too few
-    // calls to count as a crowd, and that isolate would get no mark.
-    const arrivals = Array.from({ length: 12 }, async (_, at) => {
-      await time.pass(5_000 + at * 400);
-      await deployment.client({}, undefined, 6 + at).getOrSet("k", () => 2, { onError() {} });
+    const queueMs = 2_000;
+    deployment.onCall = ({ from, to }) => !isRelay(to) && (from === "edge" || isRelay(from)) && time.pass(queueMs);
+    const { relayed, direct } = await edgeCallsDuring(cluster, async () => {
+      for (let round = 0; round < 10; round++) await readEach().then(() => time.pass(250));
     });
-    for (let round = 0; round < 25; round++) await readEach().then(() => time.pass(250));
-    await Promise.all(arrivals);
-    expect([routesAt(0), routesAt(-1)]).toEqual([Array(6).fill("direct"), Array(6).fill("relayed")]);
+    const probers = relayed.filter(isProbe).map(({ args }) => JSON.stringify(args).match(/isolate[\\":]+(\w+)/)?.[1]);
+    expect([new Set(probers).size, direct.filter(isProbe)]).toEqual([6, []]);
     deployment.onCall = () => undefined;
-    await time.pass(3_000);
+    // A crowded replica reports its load, so the relays pause after a call that has met the queue.
+    await time.pass(queueMs + REPLICA_WINDOW.pauseMsMax);
     expect(await readEach()).toEqual(Array(6).fill(1));
   }));
 
-test.for([4_000, 60_000])("relays that delay calls and probes by %i ms open no circuit for other keys", (delayMs) =>
-  withLowThresholds({}, async (cluster) => {
+test.for([4_000, 60_000])("relays that delay calls and probes by %i ms open no circuit of another shard", (delayMs) =>
+  withLowThresholds({ HALO_SHARDS: "2", HALO_REPLICAS: "1" }, async (cluster) => {
     const { deployment, halo, time } = cluster;
-    await halo.setMany(["k", "other"].map((key) => [key, 1]));
-    const crowd = crowdOf(cluster, undefined, 6);
-    const readEach = () => Promise.all(crowd.map((one) => one.getOrSet("k", () => 2, { onError() {} })));
+    const [crowded = "", other = ""] = await keyOfEachShard(cluster);
+    await halo.setMany([crowded, other].map((key) => [key, 1]));
+    const crowd = crowdOf(cluster, undefined, 2);
+    const readEach = () => Promise.all(crowd.map((one) => one.getOrSet(crowded, () => 2, { onError() {} })));
     await untilRelayed(cluster, readEach);
     let relayedProbes = 0;
     deployment.onCall = (call) => {
@@ -209,7 +185,7 @@ test.for([4_000, 60_000])("relays that delay calls and probes by %i ms open no c
     };
     for (let round = 0; round < 20 && relayedProbes === 0; round++) await readEach();
     expect(relayedProbes).toBeGreaterThan(0);
-    expect(await Promise.all(crowd.map((one) => one.getOrSet("other", () => 2)))).toEqual(Array(6).fill(1));
+    expect(await Promise.all(crowd.map((one) => one.getOrSet(other, () => 2)))).toEqual([1, 1]);
   }),
 );
 
@@ -223,7 +199,11 @@ test("on a quiet site, the probe that closes a circuit waits for no relay", () =
     expect(await distant.getOrSet("k", () => 2)).toBe(2);
     await time.pass(7_000);
     deployment.onCall = () => undefined;
-    expect([await distant.getOrSet("other", () => 2), relaysOf(cluster).length]).toEqual([1, 0]);
+    expect(relaysOf(cluster)).toEqual([]);
+    const { relayed, direct } = await edgeCallsDuring(cluster, async () =>
+      expect(await distant.getOrSet("other", () => 2)).toBe(1),
+    );
+    expect([direct.some(isProbe), relayed.some(isProbe)]).toEqual([true, false]);
   }));
 
 test.for([1, undefined])("one hung relay runs no extra loader in a distant region, if the value is %s", (stored) =>
