@@ -25,7 +25,7 @@ const CHANGES: Record<keyof typeof OPERATIONS, readonly Case[]> = {
 };
 const GET = { op: "get", key: "k" };
 
-test("a batch applies every kind of change to a crowded key, alone and beside a get, and relays only gets", () =>
+test("a batch applies every kind of change to a crowded shard, alone and beside a get, and relays only gets", () =>
   withLowThresholds({ HALO_REPLICAS: "1" }, async (cluster) => {
     const { halo, operator } = cluster;
     const crowd = crowdOf(cluster, undefined, 2);

@@ -1,9 +1,12 @@
 // Relayed reads and fills while relays fail, and while the cluster changes behind them.
 
 import { expect, test } from "vitest";
+import type { Halo } from "../../../client/index.ts";
+import { pack, unpack } from "../../../durable/wire/codec.ts";
 import { slotOf } from "../../../routing/slots.ts";
+import { SLOW_MS } from "../../../worker/shards/client/relay-choice.ts";
 import { RELAY_VERSION } from "../../../worker/shards/relay-protocol.ts";
-import { isRelay } from "../../support/platform/deployment.ts";
+import { isRelay, type ObjectCall } from "../../support/platform/deployment.ts";
 import type { Cluster } from "../../support/platform/fixture.ts";
 import { callsDuring } from "../../support/platform/homes.ts";
 import { releaseWith } from "../../support/platform/isolate.ts";
@@ -13,7 +16,9 @@ import {
   EAGER_RELEASE,
   edgeCallsDuring,
   expectRelayed,
+  keyOfEachShard,
   LOW_THRESHOLDS,
+  mentions,
   readAll,
   relaysOf,
   untilRelayed,
@@ -52,14 +57,32 @@ test.for(FAULTS)("if a relay %s before or while callers wait, there is one load,
 
 test("race: a fill that reaches a relay after its freeze takes no lease for which others would wait", () =>
   withLowThresholds({}, async (cluster) => {
-    const { halo, time } = cluster;
+    const { deployment, halo, operator, time } = cluster;
     const crowd = crowdOf(cluster, undefined, 2);
     await untilRelayed(cluster, () => readAll(crowd));
-    for (const relay of relaysOf(cluster)) relay.frozenUntilMs = time.nowMs + 3_000;
+    // The read that precedes the fill still passes.
+    deployment.onCall = (call) => {
+      if (isRelay(call.to) && mentions(call, "holder")) operator.object(call.to).frozenUntilMs = time.nowMs + 3_000;
+    };
     expect(await halo.getOrSet("k", () => 1)).toBe(1);
     await halo.delete("k");
     const calls = await callsDuring(cluster, () => time.pass(3_000));
-    expect(calls.filter(({ from }) => isRelay(from))).toEqual([]);
+    expect(calls.filter((call) => isRelay(call.from) && !mentions(call, "probe"))).toEqual([]);
+  }));
+
+test("race: a fill whose read has outlasted its caller in a frozen relay leaves no lease for which others would wait", () =>
+  withLowThresholds({}, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    const crowd = crowdOf(cluster, undefined, 2);
+    await untilRelayed(cluster, () => readAll(crowd));
+    const endMs = time.nowMs + 3_000;
+    deployment.onCall = ({ to }) => isRelay(to) && time.nowMs < endMs && time.pass(endMs - time.nowMs);
+    expect(await halo.getOrSet("k", () => 1, { onError() {} })).toBe(1);
+    await halo.delete("k");
+    await time.pass(3_000);
+    const startedMs = time.nowMs;
+    expect(await crowd[1]?.getOrSet("k", () => 2)).toBe(2);
+    expect(time.nowMs - startedMs).toBeLessThan(1_000);
   }));
 
 const NEXT_VERSION = [`RELAY_VERSION = ${RELAY_VERSION}`, `RELAY_VERSION = ${RELAY_VERSION + 1}`] as const;
@@ -69,6 +92,13 @@ const MISMATCHES: readonly (readonly [name: string, cause: (cluster: Cluster) =>
     ({ deployment }) => {
       const next = releaseWith(...LOW_THRESHOLDS, NEXT_VERSION);
       deployment.releaseOf = (name) => (isRelay(name) ? next : EAGER_RELEASE);
+    },
+  ],
+  [
+    "a release that lacks a field of the call",
+    ({ deployment }) => {
+      const earlier = releaseWith(...LOW_THRESHOLDS, ["width: true, hitCounts: true", "hitCounts: true"]);
+      deployment.releaseOf = (name) => (isRelay(name) ? earlier : EAGER_RELEASE);
     },
   ],
   [
@@ -87,18 +117,80 @@ test.for(MISMATCHES)("a relay with %s calls nothing, and its edges call the shar
     const calls = await callsDuring(cluster, async () => {
       for (let round = 0; round < 8; round++) expect(await readAll(crowd)).toEqual([1, 1]);
       expect(await cluster.halo.getOrSet("k", () => 2)).toBe(1);
+      expect(await cluster.halo.getMany(["k", "missing"])).toEqual([1, undefined]);
     });
     expect(calls.some(({ to }) => isRelay(to))).toBe(true);
     expect(calls.filter(({ from }) => isRelay(from))).toEqual([]);
   }),
 );
 
+test("a relay declines the call of an edge whose release sends a single request", () =>
+  withLowThresholds({}, async (cluster) => {
+    const { operator, time } = cluster;
+    const [{ to, args }] = (await untilRelayed(cluster, () => readAll(crowdOf(cluster)))) as [ObjectCall];
+    const read = { slot: slotOf("k"), key: "k", level: "strong" };
+    const request = { v: RELAY_VERSION - 1, isolate: "earlier", epoch: 0, sentMs: time.nowMs, deadlineMs: 5_000, read };
+    const answer = await time.until(operator.object(to).call("relay", [args[0], pack(request)]));
+    expect(unpack(answer as never)).toEqual({});
+  }));
+
+test("if the replicas' release knows no merged batches, reads, batches and fills go to the shard at once", () =>
+  withLowThresholds({}, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    const earlier = releaseWith(...LOW_THRESHOLDS, ["merged: true", "unused: true"]);
+    deployment.releaseOf = (name) => (name === "edge" || isRelay(name) ? EAGER_RELEASE : earlier);
+    const crowd = crowdOf(cluster, undefined, 2);
+    await halo.set("k", 1);
+    for (let round = 0; round < 8; round++) expect(await readAll(crowd)).toEqual([1, 1]);
+    const reads = [
+      (one: Halo) => one.get("k"),
+      (one: Halo) => one.get("k", { consistency: { boundedMs: 1 } }),
+      (one: Halo) => one.getMany(["k", "missing"]).then(([value]) => value),
+      (one: Halo) => one.getOrSet("k", () => 2, { consistency: "strong" }),
+    ];
+    for (const read of reads) {
+      const startedMs = time.nowMs;
+      const calls = await callsDuring(cluster, async () => expect(await read(crowd[1] as Halo)).toBe(1));
+      expect(calls.some((call) => mentions(call, "merged"))).toBe(true);
+      expect(time.nowMs - startedMs).toBeLessThan(SLOW_MS);
+    }
+  }));
+
+test("while slots move to another shard and to a new one, relayed batches never fail, and see each write", () =>
+  withLowThresholds({ HALO_SHARDS: "2-3", HALO_REPLICAS: "1" }, async (cluster) => {
+    const { deployment, halo, operator, time } = cluster;
+    const crowd = crowdOf(cluster).slice(1);
+    const keys = ["k", ...(await keyOfEachShard(cluster)), ..."abcdef"];
+    let [written, isMoving] = [0, true];
+    const write = () => halo.setMany(keys.map((key) => [key, written + 1])).then(() => written++);
+    const read = async (one: Halo) => {
+      const least = written;
+      expect((await one.getMany(keys)).filter((value) => !(Number(value) >= least))).toEqual([]);
+    };
+    await write();
+    await untilRelayed(cluster, () => Promise.all(crowd.map(read)));
+    // Batches then meet each step of a move.
+    deployment.onCall = ({ from }) => from !== "edge" && time.pass(40);
+    const repeat = async (work: () => Promise<unknown>) => {
+      while (isMoving) await work().then(() => time.pass(100));
+    };
+    const move = async () => {
+      await operator.change({ kind: "move_slots", key: "k", to: (from) => 1 - from });
+      await operator.change({ kind: "resize", shards: 3 });
+      isMoving = false;
+    };
+    const calls = await callsDuring(cluster, () =>
+      Promise.all([move(), repeat(write), ...crowd.map((one) => repeat(() => read(one)))]),
+    );
+    expect(calls.some(({ from, to }) => isRelay(from) && to.includes(":s2:"))).toBe(true);
+  }));
+
 test("after a slot move, edges learn the new owner from their relays, and a relay that is behind catches up", () =>
   withLowThresholds({ HALO_SHARDS: "2" }, async (cluster) => {
     const { halo, operator } = cluster;
     const crowd = crowdOf(cluster);
     await halo.set("k", 1);
-    await untilRelayed(cluster, () => readAll(crowd));
+    for (const key of await keyOfEachShard(cluster)) await untilRelayed(cluster, () => readAll(crowd, key));
     await operator.change({ kind: "move_slots", key: "k", to: (from) => 1 - from });
     const owner = `:s${(await operator.slots())[slotOf("k")]}:`;
     await halo.set("k", 2);

@@ -1,4 +1,4 @@
-// When the reads of a key go to relays, and what the other features of Halo make of that.
+// When the reads of a shard go to relays, and what the other features of Halo make of that.
 
 import { expect, test } from "vitest";
 import { bytes, type GetOptions, Halo, op } from "../../../client/index.ts";
@@ -12,7 +12,7 @@ import { slotOf } from "../../../routing/slots.ts";
 import { PLATFORM_ERRORS } from "../../../tools/platform/profiles.ts";
 import type { ClusterView, HotKeysReply } from "../../../worker/admin/admin-schemas.ts";
 import { CROWDED_MS } from "../../../worker/shards/crowded-shards.ts";
-import { CALL_INTERVAL_MS } from "../../../worker/shards/relay/lanes.ts";
+import { TURN_MS_MIN } from "../../../worker/shards/relay/width.ts";
 import { RELAYS } from "../../../worker/shards/relay-protocol.ts";
 import { isRelay, ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
 import { type Cluster, withCluster } from "../../support/platform/fixture.ts";
@@ -49,11 +49,15 @@ function expectAllRead(cluster: Cluster, crowd: readonly Halo[], value: unknown,
   return expectRelayed(cluster, async () => expect(await readAll(crowd, "k", options)).toEqual(crowd.map(() => value)));
 }
 
-test("a key is relayed for 32 isolates and not for 1 or 20, and its relays leave nothing behind", () =>
+test("a shard is relayed for 32 busy isolates, and not for 32 quiet ones or 20 busy ones, and its relays leave nothing behind", () =>
   withCluster(ONE_SHARD, async (cluster) => {
     const { halo, time } = cluster;
     const crowd = crowdOf(cluster, undefined, 32);
     await halo.set("k", 1);
+    for (const one of crowd) {
+      await Promise.all([one.get("k"), one.getMany(["k", "missing"]), one.getOrSet("k", () => 2)]);
+      await time.pass(20);
+    }
     for (const [readers, ms] of [
       [Array<Halo>(4).fill(halo), 2_500],
       [crowd.slice(0, 20), 500],
@@ -67,10 +71,10 @@ test("a key is relayed for 32 isolates and not for 1 or 20, and its relays leave
       const calls = await callsDuring(cluster, () => keepReading(cluster, readers, 400));
       expect(calls.filter(({ from, to }) => from === "edge" && !isRelay(to))).toEqual([]);
       const atShard = calls.filter(({ from }) => isRelay(from));
-      expect(atShard.length).toBeLessThanOrEqual(RELAYS * (400 / CALL_INTERVAL_MS + 2));
+      expect(atShard.length).toBeLessThanOrEqual(RELAYS * (400 / TURN_MS_MIN + 2));
     }
 
-    await time.pass(Math.max(CROWDED_MS, HIBERNATE_AFTER_MS + CALL_INTERVAL_MS));
+    await time.pass(Math.max(CROWDED_MS, HIBERNATE_AFTER_MS + TURN_MS_MIN));
     expect((await edgeCallsDuring(cluster, () => readAll(crowd))).relayed).toEqual([]);
     for (const relay of relaysOf(cluster)) {
       expect([relay.isInMemory, relay.hibernations, relay.stored.tables]).toEqual([false, 1, []]);
@@ -196,7 +200,7 @@ test("relayed bounded reads pass over a follower that waits for its snapshot, an
     await operator.until("the snapshot begins", () => halo.set("awake", 1).then(() => snapshot.hasBegun));
     const askedReplicas = async () => {
       const calls = await callsDuring(cluster, () => expectAllRead(cluster, [reader], "new", bounded));
-      return calls.flatMap(({ from, to, args }) => (isRelay(from) && args[0] === "read" ? to : []));
+      return calls.flatMap(({ from, to, args }) => (isRelay(from) && args[0] === "batch" ? to : []));
     };
     const installed = async () => (await operator.status(follower.name)).counters.snapshots_installed ?? 0;
     await operator.until("a relay asks the follower", async () => (await askedReplicas()).includes(follower.name));
@@ -286,7 +290,7 @@ test("a value of 1 MiB passes through relays, and so does the head of a value in
     }
   }));
 
-test("KV reads a crowded key through relays, and sees each write at once", () =>
+test("KV reads a crowded shard through relays, and sees each write at once", () =>
   withLowThresholds({}, async (cluster) => {
     const stores = crowdOf(cluster, undefined, 2).map((halo) => haloKV(halo));
     const read = () => Promise.all(stores.map((kv) => kv.getWithMetadata("k")));
