@@ -130,16 +130,16 @@ describe("pings", () => {
   );
 
   it("race: go out between the rounds of a write that cannot be repeated, so that it finds a leader that is back", async () => {
-    const { client, port, clock, traffic, fates } = setUp();
-    await traffic(1_000);
-    // Replica 0 is cut off, and knows no leader. The others cannot be reached for a while.
-    const cutOff = { status: "unavailable", reason: "no leader", term: 1 } as const;
-    port.onRead = ({ replica }) => (replica === 0 ? cutOff : connectionLost());
-    for (const replica of [1, 2]) fates.set(replica, connectionLost());
-    for (const _ of [1, 2]) await clock.until(client.read(STRONG));
-    port.onWrite = ({ replica }) => (replica === 0 ? cutOff : stored(from(replica, "leader", 2)));
+    const { client, port, clock, fates } = setUp();
+    // Replica 2 is cut off, and knows no leader. The edge cannot reach the others for a while.
+    const cutOff = { status: "not_leader", term: 1 } as const;
+    port.onRead = ({ replica }) => (replica === 2 ? cutOff : connectionLost());
+    for (const replica of [0, 1]) fates.set(replica, connectionLost());
+    await clock.until(client.read(STRONG));
+    port.onWrite = ({ replica }) => (replica === 2 ? cutOff : stored(from(replica, "leader", 2)));
     const writing = client.write({ kind: "increment", key: KEY, slot: STRONG.slot, by: "1" });
     await clock.pass(0);
+    expect(port.asked("write")).toEqual([2]);
     fates.clear();
     expect(await clock.until(writing)).toMatchObject({ status: "ok" });
   });
