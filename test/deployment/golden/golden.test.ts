@@ -57,14 +57,15 @@ const sets = [...formats, "4-compacted"];
 
 describe.each(sets)("the checked-in cluster of format %s", (set) => {
   const hasFormat4 = Number.parseInt(set, 10) === 4;
+  let golden: Golden;
   let replayed: ReturnType<typeof replayAll>;
 
   beforeAll(() => {
-    replayed = replayAll(readGolden(set));
+    golden = readGolden(set);
+    replayed = replayAll(golden);
   });
 
   function withGolden(work: (cluster: Cluster, golden: Golden) => Promise<void>): Promise<void> {
-    const golden = readGolden(set);
     return withCluster(golden.variables, async (cluster) => {
       await restoreCluster(cluster, golden);
       await work(cluster, golden);
