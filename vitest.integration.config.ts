@@ -34,7 +34,8 @@ const SYSTEM_WITH_DEADLINES = [
  */
 const WITHOUT_DEADLINES = [
   "test/browser/{access,between-requests,editor,feedback,homes,keys,maintenance,overview-and-purge}.test.ts",
-  "test/cluster/{cli,cli-transfer,client,compatibility-dates,deploy,entrypoint,readme}.test.ts",
+  "test/cluster/{cli,cli-question,cli-transfer,client,compatibility-dates,deploy,entrypoint}.test.ts",
+  "test/cluster/{gathered,kv-remote,proxy-codings,readme,tenants}.test.ts",
   "test/package/declarations.test.ts",
 ];
 
