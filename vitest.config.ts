@@ -4,8 +4,8 @@
 import { defineConfig } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
-/** This only ends a test that hangs. It is far longer than any test takes at full effort on a busy machine. */
-const TIMEOUT_MS = 900_000;
+/** This only ends a test that hangs. In the gate, a deployment test may get no core while integration tests need both. */
+const TIMEOUT_MS = 1_800_000;
 
 /** At full effort, this file takes half of the time of the whole run. */
 const LONGEST_FILE = "test/deployment/simulation/simulation.test.ts";

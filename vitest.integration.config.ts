@@ -41,7 +41,7 @@ const WITHOUT_DEADLINES = [
 
 export default defineConfig({
   test: {
-    // These tests face the real deadlines of the product, so nothing runs beside them.
+    // These tests face the real deadlines of the product, so only work of a low priority runs beside them.
     maxWorkers: 1,
     // Prints the log lines of failed tests only.
     silent: "passed-only",

@@ -7,7 +7,7 @@ import { describe, expect, test } from "vitest";
 import { projectRoot } from "../../tools/local/project.ts";
 import config from "../../vitest.config.ts";
 
-/** `npm test` runs the commands in PLAIN or FULL. Each of the four other steps passes, and counts as one test. */
+/** `npm test` runs the commands in PLAIN or FULL. Each of the five other steps passes, and counts as one test. */
 const GATE = `
 npm() {
   if [[ $1 != test ]]; then return; fi
@@ -25,13 +25,13 @@ const RUNS = {
 };
 
 test.for([
-  ["passes", "passes", "14 passed, 0 failed", 0],
-  ["passes", "fails", "12 passed, 2 failed", 1],
-  ["passes", "crashes", "4 passed, 1 failed", 1],
-  ["fails", "fails", "12 passed, 2 failed", 1],
-  ["fails", "passes", "14 passed, 2 failed", 1],
-  ["fails outside of a test", "passes", "14 passed, 1 failed", 1],
-  ["crashes", "passes", "14 passed, 1 failed", 1],
+  ["passes", "passes", "15 passed, 0 failed", 0],
+  ["passes", "fails", "13 passed, 2 failed", 1],
+  ["passes", "crashes", "5 passed, 1 failed", 1],
+  ["fails", "fails", "13 passed, 2 failed", 1],
+  ["fails", "passes", "15 passed, 2 failed", 1],
+  ["fails outside of a test", "passes", "15 passed, 1 failed", 1],
+  ["crashes", "passes", "15 passed, 1 failed", 1],
 ] as const)("if the plain run %s and the full run %s, the gate ends with %s", ([plain, full, line, exitStatus]) => {
   const env = { PATH: process.env.PATH, PLAIN: RUNS[plain], FULL: RUNS[full] };
   const { stdout, status } = spawnSync("bash", ["--norc", "-c", GATE, path.join(projectRoot, ".ci/run")], {
@@ -41,14 +41,12 @@ test.for([
   expect([stdout.trimEnd().split("\n").at(-1), status]).toEqual([line, exitStatus]);
 });
 
-test("the full run has every project of vitest.config.ts", () => {
+test("the gate runs every project of vitest.config.ts at full effort", () => {
   const { scripts } = JSON.parse(readFileSync(path.join(projectRoot, "package.json"), "utf8"));
-  const { stderr } = spawnSync("bash", ["--norc", "-c", GATE, path.join(projectRoot, ".ci/run")], {
-    env: { PATH: process.env.PATH, PLAIN: RUNS.passes, FULL: `echo ${scripts.test} "$@" >&2` },
-    encoding: "utf8",
-  });
+  const atFullEffort = runGate([]).calls.flatMap((call) => /^TEST_EFFORT=1 npm (?:run )?(\S+)/.exec(call)?.[1] ?? []);
+  const run = atFullEffort.flatMap((name) => scripts[name].match(/(?<=--project )\w+/g) ?? []);
   const projects = config.test?.projects as { test: { name: string } }[];
-  expect(new Set(stderr.match(/(?<=--project )\w+/g))).toEqual(new Set(projects.map((project) => project.test.name)));
+  expect(new Set(run)).toEqual(new Set(projects.map((project) => project.test.name)));
 });
 
 test("the gate fails before its first step if promtool is missing and cannot be downloaded", () => {
@@ -84,8 +82,9 @@ describe("the steps", () => {
   const CALLS = [
     "npm run check",
     "npm test",
-    "TEST_EFFORT=1 npm test -- --project deployment",
+    "TEST_EFFORT=1 npm test",
     "TEST_EFFORT=1 npm run test:integration",
+    "TEST_EFFORT=1 npm run test:deployment",
     "npm run bench -- guard",
     "npm run docs:build",
   ];
@@ -94,9 +93,13 @@ describe("the steps", () => {
   test("all run after one install if none is named, also after a failure", () => {
     expect(runGate([], { failing: "run check" })).toMatchObject({
       calls: ["npm ci", ...CALLS],
-      last: "4 passed, 1 failed",
+      last: "5 passed, 1 failed",
       status: 1,
     });
+  });
+
+  test("count a failure of the deployment tests, which run beside the integration tests", () => {
+    expect(runGate([], { failing: "run test:deployment" })).toMatchObject({ last: "5 passed, 1 failed", status: 1 });
   });
 
   test("are listed without an install", () => expect(runGate(["--list"])).toMatchObject({ calls: [], status: 0 }));
