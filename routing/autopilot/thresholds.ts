@@ -5,6 +5,11 @@
 const HOUR_MS = 3_600_000;
 
 export const OBJECT_CALLS_PER_SECOND = 1_000;
+/**
+ * The share of a call for which the autopilot counts a key of a relay's batch. It is half of what the key may cost, because each
+ * further shard adds to the calls of all relays. So keys cause growth only once they take 80% of a replica's capacity.
+ */
+export const MERGED_KEY_CALLS = 0.02;
 
 export const THRESHOLDS = {
   /** A replica counts its calls in windows of this length. The lower of the last two is its load. */

@@ -2,8 +2,7 @@
 
 import { expect, test } from "vitest";
 import type { Halo } from "../../../client/index.ts";
-import { KEY_WORK } from "../../../durable/wire/pressure.ts";
-import { THRESHOLDS } from "../../../routing/autopilot/thresholds.ts";
+import { MERGED_KEY_CALLS, THRESHOLDS } from "../../../routing/autopilot/thresholds.ts";
 import { OBJECT_CALLS_PER_SECOND } from "../../support/platform/capacity.ts";
 import { withCluster } from "../../support/platform/fixture.ts";
 import { releaseWith } from "../../support/platform/isolate.ts";
@@ -30,7 +29,7 @@ const readMany = (halo: Halo, length: number) => halo.getMany(Array.from({ lengt
 
 test.for([
   ["grows for single reads of different keys", (halo: Halo) => halo.get(newKey()), true],
-  ["grows for the keys of long batches", (halo: Halo) => readMany(halo, 1 / KEY_WORK), true],
+  ["grows for the keys of long batches", (halo: Halo) => readMany(halo, 1 / MERGED_KEY_CALLS), true],
   ["grows for writes", (halo: Halo) => Promise.all([readMany(halo, 2), halo.increment(`${Math.random()}`)]), true],
   ["does not grow for the calls of short batches", (halo: Halo) => readMany(halo, 2), false],
 ] as const)("behind relays, the cluster %s", ([, send, grows]) =>

@@ -5,9 +5,8 @@ import { UnreadableError } from "../../../durable/persistence/port/damage.ts";
 import { TOGETHER_BYTES_MAX } from "../../../durable/shard/reads/batched-reads.ts";
 import { MERGED_GETS_MAX } from "../../../durable/shard/reads/merged-path.ts";
 import { Store } from "../../../durable/store/store.ts";
-import { KEY_WORK } from "../../../durable/wire/pressure.ts";
 import type { BatchReply, BatchRequest, MergedGet } from "../../../durable/wire/protocol.ts";
-import { THRESHOLDS } from "../../../routing/autopilot/thresholds.ts";
+import { MERGED_KEY_CALLS, THRESHOLDS } from "../../../routing/autopilot/thresholds.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { getOf, target } from "../../simulation/transactions/requests.ts";
 import { type Host, restarted, ShardGroup } from "./shard-group.ts";
@@ -203,7 +202,7 @@ describe("the readers of a merged batch", () => {
 
   test.each([
     ["as a call if it has a single reader", { isSingle: true } as const, 1],
-    ["as a key of a batch otherwise", { readers: 50 }, KEY_WORK],
+    ["as a key of a batch otherwise", { readers: 50 }, MERGED_KEY_CALLS],
   ])("count for the autopilot by key: each %s", async (_, get, work) => {
     const group = new ShardGroup({ replicas: 1 });
     const calls: number[] = [];
