@@ -7,8 +7,8 @@ export const RELAYS: readonly Mutant[] = [
     name: "relay-shares-call-that-has-left",
     mistake: "a read that arrives at a relay during a call gets the result of that call",
     file: "worker/shards/relay/read-lanes.ts",
-    find: "this.#answer(lane, served, batch.operations, result);",
-    replace: "this.#answer(lane, [...this.#lanesOf(lane.awaited).callersOf(lane.name)], batch.operations, result);",
+    find: "this.#answer(lane, served, batch, result);",
+    replace: "this.#answer(lane, [...this.#lanesOf(lane.awaited).callersOf(lane.name)], batch, result);",
     also: {
       file: "worker/shards/relay/lanes.ts",
       find: "  has(name: string): boolean {",

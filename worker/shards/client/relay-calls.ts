@@ -8,6 +8,7 @@
 
 import { inTime } from "../../../common/time/in-time.ts";
 import type { CallContext } from "../call/call-plan.ts";
+import { RequestBatcher } from "../call/request-batcher.ts";
 import {
   RELAY_VERSION,
   type RelayedOperation,
@@ -16,7 +17,6 @@ import {
   type RelayReply,
   type RelayRequest,
 } from "../relay-protocol.ts";
-import { RequestBatcher } from "../rpc/request-batcher.ts";
 import { TIMED_OUT } from "../shard-answers.ts";
 import type { TopologyHolder } from "../topology-holder.ts";
 import { classifyTransportError } from "../transport-errors.ts";

@@ -112,7 +112,7 @@ export class ReadLanes {
       for (const reader of served) passOn(result, reader, reader === sender);
       return;
     }
-    const unanswered = this.#answer(lane, served, batch.operations, result);
+    const unanswered = this.#answer(lane, served, batch, result);
     lane.unanswered = unanswered.length;
     if (isOverloaded) this.#shed(lane, unanswered);
   }
@@ -127,7 +127,12 @@ export class ReadLanes {
   #answer(
     lane: Lane,
     readers: readonly Reader[],
-    operations: readonly { readonly key: string }[],
+    {
+      operations,
+      options: {
+        merged: { gets },
+      },
+    }: ReturnType<typeof mergedBatch>,
     result: BatchOk,
   ): readonly Reader[] {
     const { context, limits, topology } = this.#deps;
@@ -135,6 +140,7 @@ export class ReadLanes {
       result.items.flatMap((item) => (item.kind === "not_done" && typeof item.moved === "object" ? item.moved : [])),
     );
     const found = new Map(operations.map(({ key }, at) => [key, result.items[at]]));
+    const popular = new Set(operations.flatMap(({ key }, at) => ((gets[at]?.readers ?? 0) > 1 ? key : [])));
     const mayReply = limits.beginReplies(context.now());
     const unanswered: Reader[] = [];
     for (const reader of readers.filter(({ isWaiting }) => isWaiting)) {
@@ -161,7 +167,13 @@ export class ReadLanes {
         if (shared.entry?.isAccessDue)
           found.set(key, { ...shared, entry: { ...shared.entry, isAccessDue: undefined } });
       }
-      reader.answer({ ...result, ...nearCacheFieldsOf(read, result), items: own.items });
+      const isPopular = read.level !== "strong" && read.keys.every(({ key }) => popular.has(key));
+      reader.answer({
+        ...result,
+        ...nearCacheFieldsOf(read, result),
+        items: own.items,
+        ...(isPopular && { isPopular }),
+      });
     }
     return unanswered;
   }

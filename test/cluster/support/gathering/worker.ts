@@ -3,7 +3,7 @@
 // Each path has its own gatherer. `/waiting` counts the requests since then, and `/send` lets their call leave.
 
 import { DurableObject, waitUntil } from "cloudflare:workers";
-import { IN_FLIGHT_MIN, RequestBatcher } from "../../../../worker/shards/rpc/request-batcher.ts";
+import { IN_FLIGHT_MIN, RequestBatcher } from "../../../../worker/shards/call/request-batcher.ts";
 
 interface Env {
   readonly OBJECT: DurableObjectNamespace<Answering>;

@@ -31,7 +31,8 @@ it("the refusal of a call with a small bound does not reach the reads with a lar
   const reads = [0, 60_000, 50_000].map((boundMs) => read(bounded(boundMs)));
   expect(await answer(OVERLOADED)).toMatchObject({ boundMs: 0 });
   expect(await answer(found(1))).toMatchObject({ boundMs: 50_000 });
-  expect(outcomes(...reads)).toEqual([OVERLOADED, found(1), found(1)]);
+  const shared = { ...found(1), isPopular: true };
+  expect(outcomes(...reads)).toEqual([OVERLOADED, shared, shared]);
 });
 
 it("there are few calls, although each of their callers has another bound", async () => {

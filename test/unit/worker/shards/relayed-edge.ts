@@ -1,11 +1,13 @@
 // An edge whose calls to relays and to the shard the test answers.
 
+import { GATHER_WAITS_MAX } from "../../../../worker/shards/call/request-batcher.ts";
 import { CallCounts } from "../../../../worker/shards/call-counts.ts";
 import { GATHER_MS } from "../../../../worker/shards/client/relay-choice.ts";
 import { RelayedRequests } from "../../../../worker/shards/client/relayed-requests.ts";
 import { SHARD_CLIENT_DEFAULTS } from "../../../../worker/shards/client/shard-client.ts";
 import type { ShardRequests } from "../../../../worker/shards/client/shard-requests.ts";
 import { CrowdedShards } from "../../../../worker/shards/crowded-shards.ts";
+import { HOT_KEY_WINDOW, Window } from "../../../../worker/shards/limit/window.ts";
 import type { ClientRead, FillOptions } from "../../../../worker/shards/operations.ts";
 import type {
   RelayAnswer,
@@ -14,7 +16,6 @@ import type {
   RelayReply,
   RelayRequest,
 } from "../../../../worker/shards/relay-protocol.ts";
-import { GATHER_WAITS_MAX } from "../../../../worker/shards/rpc/request-batcher.ts";
 import { createWorld } from "../fake-world.ts";
 import { forEachKey, KEY, type ShardCall, scriptedRequests, TOPOLOGY } from "./relay-world.ts";
 
@@ -64,22 +65,28 @@ export function createEdge(times = SHARD_CLIENT_DEFAULTS) {
   const direct: ShardCall[] = [];
   const asked: RelayAsked[] = [];
   /** `skewMs` also lets time pass without the timers, as for requests that have ended early. */
-  const world = { skewMs: 0, random: 0 };
+  const world = { skewMs: 0, random: 0, hotFlow: "" };
   const [counts, crowded, now] = [new CallCounts(), new CrowdedShards(), () => clock.nowMs + world.skewMs];
   const maybeInstall = (document: unknown) => topology.maybeInstall(document);
   const withDeadline = (deadlineMs: number) => scriptedRequests(direct, deadlineMs);
   /** The leases that the edge has offered for release, each with the result of its fill. */
   const offered: unknown[] = [];
   const releaseIfUnused = async (_: unknown, token: number, result: unknown) => offered.push([token, await result]);
+  /** The flows that the edge has kept hot. */
+  const keptHot: string[] = [];
+  const groupOf = () => ({
+    hotWindow: (flow?: string) => (flow === world.hotFlow ? new Window(HOT_KEY_WINDOW, () => 0) : undefined),
+    keepHot: (flow: string) => void keptHot.push(flow),
+  });
   const requests = new RelayedRequests({
     direct: { ...scriptedRequests(direct), withDeadline, releaseIfUnused } as unknown as ShardRequests,
     relays: scriptedRelays(asked),
     topology,
-    context: { timers: clock, now, random: () => world.random, times, counts, crowded, maybeInstall },
+    context: { timers: clock, now, random: () => world.random, times, counts, crowded, maybeInstall, groupOf },
   });
   crowded.note(0, now());
   return {
-    ...{ clock, topology, requests, direct, asked, offered, world, counts, crowded, now },
+    ...{ clock, topology, requests, direct, asked, offered, keptHot, world, counts, crowded, now },
     read: (more: Partial<ClientRead> = {}) => requests.read({ ...KEY, level: "strong", ...more }),
     fill: (more: Partial<FillOptions> = {}, expectsMiss = true) =>
       requests.fill({ ...KEY, leaseMs: 9_000, waitMs: 3_000, isEarly: false, holder: "me", ...more }, expectsMiss),

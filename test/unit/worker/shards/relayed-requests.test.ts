@@ -47,6 +47,35 @@ describe("an edge", () => {
     expect(direct.map(({ request }) => request.isolate)).toEqual(["edge", "edge", "edge"]);
   });
 
+  it.each([
+    [{ level: "bounded", boundMs: 1_000 }, true],
+    [{ level: "eventual" }, true],
+    [{ level: "bounded", boundMs: 10 }, false],
+    [{ level: "strong" }, false],
+  ] as const)(
+    "relays a hot key of a shard without a mark only if near caches serve it: %o",
+    async (level, isRelayed) => {
+      const { read, fill, direct, world, relaysAsked } = createEdge();
+      world.hotFlow = `${level.level} ${OF_OTHER_SHARD.key}`;
+      const [uncached, nearCache] = [{ ...OF_OTHER_SHARD, ...level }, { since: 0 }];
+      void read({ ...uncached, nearCache });
+      void fill(uncached);
+      void read({ ...uncached, nearCache, key: "cold" });
+      void read(uncached);
+      expect([(await relaysAsked()).length, direct.length]).toEqual(isRelayed ? [2, 2] : [0, 4]);
+    },
+  );
+
+  it.each([true, false])("keeps a key hot only if the relay has found it popular: %s", async (isPopular) => {
+    const { read, asked, relaysAsked, keptHot } = createEdge();
+    const reading = read({ level: "eventual" });
+    await relaysAsked();
+    const result = { ...forEachKey(found(1), 1), ...(isPopular && { isPopular }) } as RelayReply["result"];
+    asked[0]?.end({ replies: [{ result }] });
+    await reading;
+    expect(keptHot).toEqual(isPopular ? [`eventual ${KEY.key}`] : []);
+  });
+
   it("relays the probe of a circuit if a replica has marked its shard, but not because of failures", async () => {
     const { read, direct, requests, relaysAsked, crowded, now } = createEdge();
     const probe = () => read({ ...OF_OTHER_SHARD, key: SYSTEM_KEY });

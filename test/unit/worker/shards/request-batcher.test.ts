@@ -1,5 +1,4 @@
 import { describe, expect, it, vi } from "vitest";
-import { OVERDUE_AFTER_MS_MIN } from "../../../../worker/shards/following.ts";
 import {
   BATCH_SIZE_MAX,
   IN_FLIGHT_MIN,
@@ -7,7 +6,8 @@ import {
   PAUSE_MS,
   RequestBatcher,
   WINDOW_MS,
-} from "../../../../worker/shards/rpc/request-batcher.ts";
+} from "../../../../worker/shards/call/request-batcher.ts";
+import { OVERDUE_AFTER_MS_MIN } from "../../../../worker/shards/following.ts";
 import { createRequestPlatform } from "../../../support/request-platform.ts";
 
 function setUp() {
