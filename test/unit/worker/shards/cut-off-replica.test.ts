@@ -120,15 +120,12 @@ it("a suspected leader that hangs after its last answer gets only one of the wai
   expect(port.asked("write").filter((replica) => replica === LEADER)).toHaveLength(1);
 });
 
-// This limit is listed in durable/REPLICATION.md, "Slow recovery". Only the start of a request sends a ping.
-it("if neither of the others has answered since it failed, one write is refused, and the next one finds them", async () => {
+it("if neither of the others has answered since it failed, the write itself pings them and finds the leader", async () => {
   const { clock, port, pings, write, suspectLeader } = await setUp();
   await suspectLeader(() => "silence");
   const startedMs = clock.nowMs;
   const first = write(ONCE);
   pings.areAnswered = true;
-  expect([await first, new Set(port.asked("write"))]).toEqual(["unavailable", new Set([CUT_OFF])]);
-  expect(clock.nowMs - startedMs).toBeGreaterThan(SHARD_CLIENT_DEFAULTS.deadlineMs - HOLD_MS);
-  port.calls.length = 0;
-  expect([await write(ONCE), port.asked("write")]).toEqual(["ok", [CUT_OFF, FOLLOWER, LEADER]]);
+  expect([await first, port.asked("write").at(-1)]).toEqual(["ok", LEADER]);
+  expect(clock.nowMs - startedMs).toBeLessThan(SHARD_CLIENT_DEFAULTS.deadlineMs - HOLD_MS);
 });
