@@ -45,15 +45,24 @@ export class FillLanes {
   constructor(deps: FillLanesDeps) {
     const { timers, now } = deps.context;
     this.#deps = deps;
-    this.#lanes = new Lanes({ timers, now, onError: deps.onError, turnMs: (callers) => this.#turnMs(callers) });
+    this.#lanes = new Lanes({
+      timers,
+      now,
+      onError: deps.onError,
+      turnMs: (callers, leftMs) => this.#turnMs(callers, leftMs),
+    });
   }
 
   /** A few callers that have waited long poll less often. At the leader, each would have cost only one call. */
-  #turnMs(callers: readonly Filler[]): number {
-    const { context, width } = this.#deps;
-    const waitedMs = callers[0]?.hasWaited ? context.now() - callers[0].arrivedMs : 0;
-    const pollMs = Math.min(POLL_MS_MAX, (POLL_SHARE * waitedMs) / Math.max(1, callers.length));
-    return Math.max(pollMs, turnMsOf(width(), 1));
+  #turnMs(callers: readonly Filler[], leftMs: number): number {
+    let pollMs = Math.min(
+      POLL_MS_MAX,
+      (POLL_SHARE * (leftMs - (callers[0]?.arrivedMs ?? leftMs))) / Math.max(1, callers.length),
+    );
+    // No caller waits for its first answer, or beyond the end of its wait.
+    for (const { hasWaited, arrivedMs, fill } of callers)
+      pollMs = Math.min(pollMs, hasWaited ? arrivedMs + fill.waitMs - leftMs : 0);
+    return Math.max(pollMs, turnMsOf(this.#deps.width(), 1));
   }
 
   add(caller: Caller, fill: RelayedFill): void {

@@ -68,6 +68,13 @@ function sharedReport(readings: readonly Reading[]): NearCacheReport | undefined
   return Number.isFinite(since) ? { since, ...(hits.length > 0 && { hits }) } : undefined;
 }
 
+/** Returns the keys that several of the reads name. */
+export function sharedKeysOf(readings: readonly Reading[]): ReadonlySet<string> {
+  const [seen, shared] = [new Set<string>(), new Set<string>()];
+  for (const { read } of readings) for (const { key } of read.keys) (seen.has(key) ? shared : seen).add(key);
+  return shared;
+}
+
 /** Whether the replica has set the item's key apart. */
 export function isSetApart(item: BatchItem | undefined): boolean {
   return item?.kind === "not_done" && item.moved === undefined;

@@ -10,15 +10,18 @@ import type { TopologyView } from "../../../routing/topology/topology-view.ts";
 import type { RelayedRead } from "../relay-protocol.ts";
 import { type Caller, callFor, DECLINED, passOn, type ShardAccess } from "./caller.ts";
 import { Lanes, type LanesDeps } from "./lanes.ts";
-import { bytesOf, isSetApart, itemsOf, laneOf, mergedBatch, nearCacheFieldsOf } from "./merging.ts";
+import { bytesOf, isSetApart, itemsOf, laneOf, mergedBatch, nearCacheFieldsOf, sharedKeysOf } from "./merging.ts";
 import type { RelayLimits } from "./relay-limits.ts";
 import { Backlog, planTurn } from "./turn.ts";
 import { keysPerTurnOf, turnMsOf } from "./width.ts";
 
 /** The most bytes of values in the reply to one call. Many lanes share the relay's memory. */
 export const MERGED_BYTES_MAX = 4 * VALUE_BYTES_MAX;
-/** Each may have a large value in flight. Beyond this number, their readers go to the shard, where they share nothing either. */
-export const APART_LANES_MAX = 32;
+/**
+ * The most large values that the lanes for keys set apart may have in flight. Beyond it, a key's only reader goes to the shard.
+ * Keys with several readers may use as many again, and are then refused.
+ */
+export const APART_VALUES_MAX = 32;
 /** A shard and level lengthen the turn for this long after their last call. */
 const ACTIVE_MS = 1_000;
 
@@ -48,6 +51,8 @@ export class ReadLanes {
   readonly #deps: ReadLanesDeps;
   readonly #main: Lanes<Reader>;
   readonly #apart: Lanes<Reader>;
+  /** By name: how many large values a call of such a lane may bring. */
+  readonly #apartValues = new Map<string, number>();
   /** By shard and level: the time of the last call. Their other lanes do not count, because one tenant can open any number. */
   readonly #calledMs = new Map<string, number>();
 
@@ -71,15 +76,28 @@ export class ReadLanes {
 
   #enter(reader: Reader, awaited: readonly string[]): void {
     const name = nameOf(reader.read, awaited);
-    if (awaited.length > 0) {
-      reader.onSetApart();
-      if (this.#apart.size >= APART_LANES_MAX && !this.#apart.has(name)) reader.answer(DECLINED);
-    }
-    if (!reader.isWaiting) return;
     this.#lanesOf(awaited).add(name, reader, () => {
       const lane = { name, awaited, backlog: new Backlog(), unanswered: 0, shed: 0 };
       return (callers, leftMs) => this.#call(lane, callers, leftMs);
     });
+  }
+
+  /** Moves a reader on to the lane that also awaits these keys. `isShared`: other readers of the last call need them too. */
+  #setApart(from: Lane, reader: Reader, keys: readonly string[], isShared: boolean): void {
+    const awaited = [...new Set([...from.awaited, ...keys])].sort();
+    const name = nameOf(reader.read, awaited);
+    this.#lanesOf(from.awaited).remove(from.name, reader);
+    reader.onSetApart();
+    let values = 0;
+    for (const [other, count] of this.#apartValues) {
+      if (this.#apart.has(other)) values += count;
+      else this.#apartValues.delete(other);
+    }
+    if (this.#apart.has(name) || values < (isShared ? 2 : 1) * APART_VALUES_MAX) {
+      this.#apartValues.set(name, Math.min(awaited.length, MERGED_BYTES_MAX / VALUE_BYTES_MAX));
+      this.#enter(reader, awaited);
+    } else if (isShared) this.#shed(from, [reader]);
+    else reader.answer(DECLINED);
   }
 
   #lanesOf(awaited: readonly string[]): Lanes<Reader> {
@@ -127,12 +145,7 @@ export class ReadLanes {
   #answer(
     lane: Lane,
     readers: readonly Reader[],
-    {
-      operations,
-      options: {
-        merged: { gets },
-      },
-    }: ReturnType<typeof mergedBatch>,
+    { operations }: ReturnType<typeof mergedBatch>,
     result: BatchOk,
   ): readonly Reader[] {
     const { context, limits, topology } = this.#deps;
@@ -140,15 +153,19 @@ export class ReadLanes {
       result.items.flatMap((item) => (item.kind === "not_done" && typeof item.moved === "object" ? item.moved : [])),
     );
     const found = new Map(operations.map(({ key }, at) => [key, result.items[at]]));
-    const popular = new Set(operations.flatMap(({ key }, at) => ((gets[at]?.readers ?? 0) > 1 ? key : [])));
+    const popular = sharedKeysOf(readers);
     const mayReply = limits.beginReplies(context.now());
     const unanswered: Reader[] = [];
     for (const reader of readers.filter(({ isWaiting }) => isWaiting)) {
       const { read } = reader;
       const apart = read.keys.flatMap(({ key }) => (isSetApart(found.get(key)) ? key : []));
       if (apart.length > 0) {
-        this.#lanesOf(lane.awaited).remove(lane.name, reader);
-        this.#enter(reader, [...new Set([...lane.awaited, ...apart])].sort());
+        this.#setApart(
+          lane,
+          reader,
+          apart,
+          apart.some((key) => popular.has(key)),
+        );
         continue;
       }
       const own = itemsOf(read, found);

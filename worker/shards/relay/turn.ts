@@ -45,10 +45,13 @@ function inFairOrder<Reader extends Queued>(readers: readonly Reader[], keysMax:
 /** Follows how many readers the calls of one lane leave behind. */
 export class Backlog {
   #least = { readers: 0, sinceMs: 0 };
+  #last = 0;
 
   /** Notes how many readers a call leaves behind, and returns whether they must be refused. */
   note(readers: number, nowMs: number): boolean {
     if (this.#least.readers === 0 || readers < this.#least.readers) this.#least = { readers, sinceMs: nowMs };
-    return Math.abs(nowMs - this.#least.sinceMs) >= STANDING_MS;
+    const isDraining = readers < this.#last;
+    this.#last = readers;
+    return !isDraining && Math.abs(nowMs - this.#least.sinceMs) >= STANDING_MS;
   }
 }

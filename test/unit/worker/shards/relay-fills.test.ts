@@ -159,11 +159,21 @@ describe("callers that wait for a load", () => {
       const [endMs, fills] = [clock.nowMs + 2_000, Array.from({ length: callers }, (_, at) => fill(`${at}`))];
       let polls = 0;
       for (; outcomes(...fills).includes("waits"); polls++) await answer(HELD);
-      expect(clock.nowMs - endMs).toBeLessThanOrEqual(FRESH_MS / 2);
+      expect(clock.nowMs - endMs).toBeLessThanOrEqual(TURN_MS_MIN);
       return polls;
     };
     expect(await pollsOf(1)).toBeLessThan(2_000 / TURN_MS_MIN / 3);
     expect(await pollsOf(20)).toBeGreaterThanOrEqual(2_000 / TURN_MS_MIN);
+  });
+
+  it("do not make a new caller wait for their next poll", async () => {
+    const { fill, answer, next, clock } = createRelay();
+    const endMs = clock.nowMs + 1_000;
+    for (fill("a"); clock.nowMs < endMs; ) await answer(HELD);
+    const joinedMs = clock.nowMs;
+    fill("b");
+    await next();
+    expect(clock.nowMs - joinedMs).toBeLessThanOrEqual(TURN_MS_MIN);
   });
 
   it("each stop at the end of their own wait", async () => {

@@ -7,7 +7,7 @@ import { DEFAULT_URGENCY } from "../../../../durable/wire/protocol.ts";
 import { edgeTopologyOf } from "../../../../routing/topology/edge-topology.ts";
 import { SHARD_CLIENT_DEFAULTS as times } from "../../../../worker/shards/client/shard-client.ts";
 import { FRESH_MS } from "../../../../worker/shards/relay/fill-lanes.ts";
-import { APART_LANES_MAX, MERGED_BYTES_MAX } from "../../../../worker/shards/relay/read-lanes.ts";
+import { APART_VALUES_MAX, MERGED_BYTES_MAX } from "../../../../worker/shards/relay/read-lanes.ts";
 import { HOLD_MS } from "../../../../worker/shards/relay/relay.ts";
 import { STANDING_MS } from "../../../../worker/shards/relay/turn.ts";
 import { keysPerTurnOf, TURN_MS_MIN } from "../../../../worker/shards/relay/width.ts";
@@ -202,12 +202,37 @@ describe("a key that the replica sets apart", () => {
     expect(outcomes(...later)).toEqual([found(2), found(2)]);
   });
 
-  it("is declined if APART_LANES_MAX others have lanes, which still take further readers", async () => {
+  it("is declined if APART_VALUES_MAX others have lanes, which still take further readers", async () => {
     const { read, answer, calls } = createRelay();
-    const keys = Array.from({ length: APART_LANES_MAX + 1 }, (_, at) => `${at}`);
+    const keys = Array.from({ length: APART_VALUES_MAX + 1 }, (_, at) => `${at}`);
     const reads = [...keys, "0"].map((key) => read(of(key)));
     await answer(batchOf(...keys.map(() => SET_APART)));
-    expect([outcomes(...reads.slice(-3)), calls.length]).toEqual([["waits", "declined", "waits"], APART_LANES_MAX]);
+    expect([outcomes(...reads.slice(-3)), calls.length]).toEqual([["waits", "declined", "waits"], APART_VALUES_MAX]);
+  });
+
+  it("gets a lane beyond that limit if it has several readers, who are refused at twice the limit", async () => {
+    const { read, answer, calls } = createRelay();
+    const keys = Array.from({ length: 2 * APART_VALUES_MAX + 1 }, (_, at) => `${at}`);
+    const reads = keys.flatMap((key) => [read(of(key)), read(of(key))]);
+    await answer(batchOf(...keys.map(() => SET_APART)));
+    expect(outcomes(...reads.slice(-3))).toMatchObject(["waits", { status: "overloaded" }, { status: "overloaded" }]);
+    expect(calls).toHaveLength(2 * APART_VALUES_MAX);
+  });
+
+  it("counts once for each large value that its lane may bring", async () => {
+    const { read, answer, calls } = createRelay();
+    const pairs = Array.from({ length: APART_VALUES_MAX }, (_, at) => [`a${at}`, `b${at}`]);
+    for (const pair of pairs) read({ ...of(...pair), replyBytesMax: 100 });
+    await answer(batchOf(...pairs.flat().map(() => SET_APART)));
+    expect(calls).toHaveLength(APART_VALUES_MAX / 2);
+  });
+
+  it("is popular if it has several weaker readers", async () => {
+    const { read, answer } = createRelay();
+    const reads = [0, 1].map(() => read({ ...of("large"), level: "eventual" }));
+    await answer(batchOf(SET_APART));
+    await answer(found(1));
+    expect(outcomes(...reads)).toMatchObject([{ isPopular: true }, { isPopular: true }]);
   });
 
   it("fails only its own readers if it is damaged", async () => {

@@ -77,6 +77,7 @@ test.each([
   ["stays", [5, 5, 5], true],
   ["grows", [5, 6, 7], true],
   ["shrinks", [5, 4, 4], false],
+  ["drains after a small beginning", [1, 90, 80], false],
   ["was gone in between", [5, 0, 5], false],
   ["is gone", [5, 5, 0], false],
 ])("a backlog that %s (%j) is refused after STANDING_MS: %s", (_, readers, expected) => {

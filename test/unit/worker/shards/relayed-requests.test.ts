@@ -76,6 +76,19 @@ describe("an edge", () => {
     expect(keptHot).toEqual(isPopular ? [`eventual ${KEY.key}`] : []);
   });
 
+  it.each([
+    ["answer", found(1), found(1)],
+    ["failure", TIMED_OUT, OVERLOADED],
+  ])("lets a relay's refusal wait for the %s of the direct call that has handed over", async (_, ended, expected) => {
+    const { read, direct, reply, crowded, now } = createEdge();
+    const reading = read(OF_OTHER_SHARD);
+    crowded.note(1, now());
+    expect(Object(direct[0]?.request).isHandedOver()).toBe(true);
+    await reply({ result: OVERLOADED });
+    direct[0]?.end(ended);
+    expect(await reading).toEqual(expected);
+  });
+
   it("relays the probe of a circuit if a replica has marked its shard, but not because of failures", async () => {
     const { read, direct, requests, relaysAsked, crowded, now } = createEdge();
     const probe = () => read({ ...OF_OTHER_SHARD, key: SYSTEM_KEY });
