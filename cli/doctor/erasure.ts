@@ -1,8 +1,9 @@
 // Pure. Checks that no object holds removed data after the deadline of docs/operate/erasure.md.
 
 import { ERASURE_DEADLINE_MS } from "../../durable/wire/compaction-protocol.ts";
-import type { ClusterView, OverdueReason } from "../../worker/admin/admin-schemas.ts";
+import type { ClusterView } from "../../worker/admin/admin-schemas.ts";
 import { limitAdvice, replicasOf } from "../../worker/admin/limit-advice.ts";
+import type { OverdueReason } from "../../worker/admin/overdue-reasons.ts";
 import { plural } from "../terminal/units.ts";
 import { shardNames } from "../view.ts";
 import { type Check, pass, skip, warn } from "./check.ts";

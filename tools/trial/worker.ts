@@ -2,7 +2,8 @@
 // experiments on the Cache API and on `embedded`.
 
 import { Halo } from "../../client/index.ts";
-import { clusterRoutes } from "../../worker/admin/routes/cluster.ts";
+import { OBSERVING } from "../../settings/principal.ts";
+import { readClusterView } from "../../worker/admin/routes/cluster-view.ts";
 import { probeRoutes } from "../../worker/admin/routes/probe.ts";
 import { createApp } from "../../worker/app-factory.ts";
 import { equalsInConstantTime } from "../../worker/auth/constant-time.ts";
@@ -12,6 +13,8 @@ import { allowance } from "../../worker/cache-api/invocation.ts";
 import { serve } from "../../worker/environment.ts";
 import { embedded } from "../../worker/exports.ts";
 import { byCredentials } from "../../worker/middleware/credentials.ts";
+import { jsonReply } from "../../worker/router/replies.ts";
+import { route } from "../../worker/router/route.ts";
 import { CLIENT_ROUTES } from "../../worker/v1/routes.ts";
 import { CACHE_PROBE_PATH, EXPERIMENTS, type Experiment, type Reply, runExperiment } from "./cache-probe.ts";
 import { EMBEDDED_PROBE_PATH, takeSample } from "./embedded-probe.ts";
@@ -21,11 +24,22 @@ export { HaloDirectory, HaloEntrypoint, HaloReplica } from "../../worker/exports
 /** A random name of this isolate. The first experiment sets it, because Workers allow no randomness at start-up. */
 let isolate: string | undefined;
 
+/** The route that the self-test needs, without the schemas that only describe it. */
+const clusterRoute = route({
+  method: "GET",
+  path: "/admin/v1/cluster",
+  id: "readCluster",
+  summary: "Returns the shards and their replicas.",
+  scope: OBSERVING,
+  responses: { 200: { description: "The body describes the cluster." } },
+  handler: async (c) => jsonReply(await readClusterView(c.var.deps)),
+});
+
 /**
  * Leaves out the other admin routes, the OpenAPI document, the console and the proxy, because a temporary account may
  * limit a script to 1 MiB.
  */
-const app = createApp([...CLIENT_ROUTES, ...clusterRoutes, ...probeRoutes], byCredentials);
+const app = createApp([...CLIENT_ROUTES, clusterRoute, ...probeRoutes], byCredentials);
 const client = new Halo({ binding: embedded, namespace: "trial" });
 const now = () => Date.now();
 const DETAIL_CHARS_MAX = 500;

@@ -7,9 +7,9 @@ import type { HealthCheckRecord, HealthView } from "../../../durable/wire/health
 import type { ReplicaStatus } from "../../../durable/wire/protocol.ts";
 import { buildTopology } from "../../../routing/topology/topology.ts";
 import { TopologyView } from "../../../routing/topology/topology-view.ts";
-import { OVERDUE_REASONS } from "../../../worker/admin/admin-schemas.ts";
 import { LIMIT_ADVICE } from "../../../worker/admin/limit-advice.ts";
 import { erasureOf } from "../../../worker/admin/overdue.ts";
+import { OVERDUE_REASONS } from "../../../worker/admin/overdue-reasons.ts";
 import { clusterView, replicaView, shardView } from "../cli/view.ts";
 
 const DAY_MS = 86_400_000;

@@ -23,8 +23,8 @@ import type { ReplicaAddress } from "../../shards/ports.ts";
 import { accountStorageOf } from "../../telemetry/account-storage.ts";
 import { healthReport, type ReplicaReport, replicaReport, STATUS_DEADLINE_MS } from "../../v1/status.ts";
 import type { ClusterView, ReplicaView, ShardView } from "../admin-schemas.ts";
+import { progressOf } from "../move-progress.ts";
 import { erasureOf } from "../overdue.ts";
-import { progressOf } from "./topology.ts";
 
 /** The data that a view is built from. */
 interface Findings {

@@ -5,14 +5,14 @@ import { type ProblemSlug, problem } from "../../../common/http/problem.ts";
 import { inTime } from "../../../common/time/in-time.ts";
 import type { ChangeReply } from "../../../durable/wire/topology-replies.ts";
 import type { ChangeRefusalCode } from "../../../routing/topology/change-result.ts";
-import { type SlotMove, slotsOfShard, type Topology } from "../../../routing/topology/topology.ts";
+import { slotsOfShard, type Topology } from "../../../routing/topology/topology.ts";
 import { changedTopology, type TopologyChange } from "../../../routing/topology/topology-change.ts";
 import { OBSERVING } from "../../../settings/principal.ts";
 import type { EdgeDeps, WaitUntil } from "../../router/context.ts";
 import { jsonReply, problemReply } from "../../router/replies.ts";
 import { route } from "../../router/route.ts";
 import { TOPOLOGY_PROBLEMS } from "../../router/route-problems.ts";
-import type { ClusterView, MovePair } from "../admin-schemas.ts";
+import { progressOf } from "../move-progress.ts";
 import {
   changeQuerySchema,
   changeReplySchema,
@@ -170,20 +170,4 @@ function planOf(topology: Topology) {
     return { shard, slotsBefore, slotsAfter: slotsBefore + gained };
   });
   return { movedSlots: moves.length, shards };
-}
-
-/** Counts the slots that are still to move, by pair of shards. */
-export function progressOf({ moves = [], cancelled = [] }: Topology): ClusterView["moves"] {
-  return { pending: countPairs(moves), cancelled: countPairs(cancelled) };
-}
-
-function countPairs(moves: readonly SlotMove[]): MovePair[] {
-  const pairs = new Map<string, MovePair>();
-  for (const { from, to, epoch } of moves) {
-    const name = `${from} ${to} ${epoch}`;
-    const pair = pairs.get(name) ?? { from, to, epoch, slots: 0 };
-    pair.slots += 1;
-    pairs.set(name, pair);
-  }
-  return [...pairs.values()];
 }
