@@ -50,7 +50,7 @@ export class MergedPath {
     const { epoch, level, operations } = request;
     if (operations.length > MERGED_GETS_MAX || operations.some(({ kind }) => kind !== "get"))
       return { status: "invalid", reason: `a merged batch has at most ${MERGED_GETS_MAX} gets, and no write` };
-    const gets = operations.map(({ slot, key }, at): Get => ({ slot, key, readers: 0, ...own[at] }));
+    const gets = operations.map(({ slot, key }, at): Get => ({ slot, key, ...(own[at] ?? { readers: 0 }) }));
     const staying = gets.filter(({ slot }) => guard.followableMove(slot, epoch) === undefined);
     const awaited = staying.filter(({ isAwaited }) => isAwaited);
     const keys = awaited.map(({ key }) => key);
