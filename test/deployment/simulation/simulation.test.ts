@@ -53,7 +53,11 @@ test.runIf(IS_FULL_EFFORT)("each main rule judges some calls of the batch", asyn
   const pages = { workloads: ["responses"] } as const;
   const withHeads = await simulateDeployment(13, pages);
   expect(withHeads.failures.length, failureText(withHeads, pages)).toBe(0);
-  const judged = judgedCalls([...reports.values(), ...shopReports.values(), acrossMoves, withHeads]);
+  // Faults excuse almost every miss of a response cache.
+  const orderly = { ...pages, faults: [] };
+  const withHits = await simulateDeployment(2, orderly);
+  expect(withHits.failures.length, failureText(withHits, orderly)).toBe(0);
+  const judged = judgedCalls([...reports.values(), ...shopReports.values(), acrossMoves, withHeads, withHits]);
   // Vitest hides what a passing test writes to the console.
   process.stdout.write(`${judgedTable(judged)}\n`);
   expect(RULES.filter((rule) => judged[rule] === 0)).toEqual([]);
