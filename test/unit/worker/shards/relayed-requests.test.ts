@@ -297,7 +297,7 @@ describe("a relay that fails", () => {
     expect(direct).toMatchObject(["a", "b"].map((key) => ({ request: { key }, deadlineMs })));
   });
 
-  it("because the platform sheds its calls is left, and sends nobody direct", async () => {
+  it("because the platform sheds its calls is left, and no read goes to the shard", async () => {
     const { read, reply, direct, relaysAsked } = createEdge();
     const reading = read();
     await reply(shedByPlatform());
