@@ -6,7 +6,7 @@ import { PROBE_MS, ShardCircuits, SLOW_MS } from "../../../../worker/shards/clie
 import { createShardClient } from "../../../../worker/shards/client/shard-client.ts";
 import { CrowdedShards } from "../../../../worker/shards/crowded-shards.ts";
 import { target } from "../../../simulation/transactions/requests.ts";
-import { CLUSTER, createWorld, from, readOk, type ScriptedPort } from "../fake-world.ts";
+import { CLUSTER, createWorld, from, readOk, type ScriptedPort, stored } from "../fake-world.ts";
 
 const OK = readOk(from(0));
 
@@ -80,3 +80,46 @@ test("race: a batch and a probe that wait for relays open only the circuit of th
   const results = await Promise.all(keys.map((key) => client.read({ ...key, level: "strong" })));
   expect(results.map(({ status }) => status)).toEqual(["unavailable", "ok"]);
 });
+
+/** Opens the strong circuit of the only shard, whose reads get no answer. `send` makes a write, and returns its refusal. */
+async function withSilentReads(isCrowded: boolean, kind: "write" | "batch") {
+  const relays = { ask: () => new Promise<never>(() => {}), isolate: () => "edge" };
+  const world = { ...createWorld(), crowded: new CrowdedShards(), relays };
+  if (isCrowded) world.crowded.note(0, world.now());
+  const plain = createShardClient(world);
+  const client = new ShardCircuits(plain, world).guard(plain, 1_750);
+  void client.read({ ...target("a"), level: "strong" });
+  await world.clock.pass(SLOW_MS + PROBE_MS);
+  const write = { kind: "delete", ...target("b") } as const;
+  const send = async () =>
+    kind === "write" ? client.write(write) : (await client.batch([write], { level: "strong" })).items[0];
+  return { ...world, send };
+}
+
+const DOWN = { status: "unavailable", reason: "the shard has stopped answering" };
+
+test.for(["write", "batch"] as const)("silent relays do not keep a %s from its shard", async (kind) => {
+  const { port, send } = await withSilentReads(true, kind);
+  const outcome = { kind: "stored", version: 1, created: true } as const;
+  port.onWrite = () => stored(from(0));
+  port.onBatch = () => ({
+    status: "ok",
+    level: "strong",
+    from: from(0),
+    clockMs: 0,
+    items: [{ kind: "outcome", outcome }],
+  });
+  expect(await send()).toMatchObject({ outcome });
+});
+
+test.for(["write", "batch"] as const)(
+  "a %s is refused if the probe was direct, or a write is slow too",
+  async (kind) => {
+    expect(await (await withSilentReads(false, kind)).send()).toMatchObject(DOWN);
+    const { clock, port, send } = await withSilentReads(true, kind);
+    port.onBatch = () => "silence";
+    void send();
+    await clock.pass(SLOW_MS + 1);
+    expect(await send()).toMatchObject(DOWN);
+  },
+);
