@@ -18,8 +18,8 @@ import { keysPerTurnOf, turnMsOf } from "./width.ts";
 /** The most bytes of values in the reply to one call. Many lanes share the relay's memory. */
 export const MERGED_BYTES_MAX = 4 * VALUE_BYTES_MAX;
 /**
- * The most large values that the lanes for keys set apart may have in flight. Beyond it, a key's only reader goes to the shard.
- * Keys with several readers may use as many again, and are then refused.
+ * The most large values that the lanes for keys set apart may have in flight. Beyond it, a lane's only reader goes to the shard.
+ * Lanes with several readers may use as many again, and are then refused.
  */
 export const APART_VALUES_MAX = 32;
 /** A shard and level lengthen the turn for this long after their last call. */
@@ -82,12 +82,13 @@ export class ReadLanes {
     });
   }
 
-  /** Moves a reader on to the lane that also awaits these keys. `isShared`: other readers of the last call need them too. */
-  #setApart(from: Lane, reader: Reader, keys: readonly string[], isShared: boolean): void {
-    const awaited = [...new Set([...from.awaited, ...keys])].sort();
-    const name = nameOf(reader.read, awaited);
-    this.#lanesOf(from.awaited).remove(from.name, reader);
-    reader.onSetApart();
+  /** Moves readers on to the lane that awaits these keys. */
+  #setApart(from: Lane, awaited: readonly string[], readers: readonly [Reader, ...Reader[]]): void {
+    const [name, isShared] = [nameOf(readers[0].read, awaited), readers.length > 1];
+    for (const reader of readers) {
+      this.#lanesOf(from.awaited).remove(from.name, reader);
+      reader.onSetApart();
+    }
     let values = 0;
     for (const [other, count] of this.#apartValues) {
       if (this.#apart.has(other)) values += count;
@@ -95,9 +96,9 @@ export class ReadLanes {
     }
     if (this.#apart.has(name) || values < (isShared ? 2 : 1) * APART_VALUES_MAX) {
       this.#apartValues.set(name, Math.min(awaited.length, MERGED_BYTES_MAX / VALUE_BYTES_MAX));
-      this.#enter(reader, awaited);
-    } else if (isShared) this.#shed(from, [reader]);
-    else reader.answer(DECLINED);
+      for (const reader of readers) this.#enter(reader, awaited);
+    } else if (isShared) this.#shed(from, readers);
+    else readers[0].answer(DECLINED);
   }
 
   #lanesOf(awaited: readonly string[]): Lanes<Reader> {
@@ -156,16 +157,15 @@ export class ReadLanes {
     const popular = sharedKeysOf(readers);
     const mayReply = limits.beginReplies(context.now());
     const unanswered: Reader[] = [];
+    const moving = new Map<string, { awaited: readonly string[]; readers: [Reader, ...Reader[]] }>();
     for (const reader of readers.filter(({ isWaiting }) => isWaiting)) {
       const { read } = reader;
       const apart = read.keys.flatMap(({ key }) => (isSetApart(found.get(key)) ? key : []));
       if (apart.length > 0) {
-        this.#setApart(
-          lane,
-          reader,
-          apart,
-          apart.some((key) => popular.has(key)),
-        );
+        const awaited = [...new Set([...lane.awaited, ...apart])].sort();
+        const name = nameOf(read, awaited);
+        if (moving.has(name)) moving.get(name)?.readers.push(reader);
+        else moving.set(name, { awaited, readers: [reader] });
         continue;
       }
       const own = itemsOf(read, found);
@@ -192,6 +192,7 @@ export class ReadLanes {
         ...(isPopular && { isPopular }),
       });
     }
+    for (const group of moving.values()) this.#setApart(lane, group.awaited, group.readers);
     return unanswered;
   }
 }

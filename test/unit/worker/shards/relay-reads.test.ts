@@ -219,6 +219,14 @@ describe("a key that the replica sets apart", () => {
     expect(calls).toHaveLength(2 * APART_VALUES_MAX);
   });
 
+  it("fails no batch that would have a lane to itself, although other batches name it too", async () => {
+    const { read, answer } = createRelay();
+    const own = Array.from({ length: 2 * APART_VALUES_MAX }, (_, at) => `${at}`);
+    const reads = own.map((key) => read({ ...of("common", key), replyBytesMax: 100 }));
+    await answer(batchOf(SET_APART, ...own.map(() => SET_APART)));
+    expect(new Set(outcomes(...reads))).toEqual(new Set(["waits", "declined"]));
+  });
+
   it("counts once for each large value that its lane may bring", async () => {
     const { read, answer, calls } = createRelay();
     const pairs = Array.from({ length: APART_VALUES_MAX }, (_, at) => [`a${at}`, `b${at}`]);
