@@ -22,6 +22,8 @@ export const MERGED_BYTES_MAX = 4 * VALUE_BYTES_MAX;
  * Lanes with several readers may use as many again, and are then refused.
  */
 export const APART_VALUES_MAX = 32;
+/** Further values for lanes with several readers, which one tenant cannot take from the others. */
+const APART_VALUES_SPARE = 8;
 /** A shard and level lengthen the turn for this long after their last call. */
 const ACTIVE_MS = 1_000;
 
@@ -51,8 +53,8 @@ export class ReadLanes {
   readonly #deps: ReadLanesDeps;
   readonly #main: Lanes<Reader>;
   readonly #apart: Lanes<Reader>;
-  /** By name: how many large values a call of such a lane may bring. */
-  readonly #apartValues = new Map<string, number>();
+  /** By name: how many large values a call of such a lane may bring, and for whom. */
+  readonly #apartValues = new Map<string, { readonly tenant: string; readonly count: number }>();
   /** By shard and level: the time of the last call. Their other lanes do not count, because one tenant can open any number. */
   readonly #calledMs = new Map<string, number>();
 
@@ -84,18 +86,20 @@ export class ReadLanes {
 
   /** Moves readers on to the lane that awaits these keys. */
   #setApart(from: Lane, awaited: readonly string[], readers: readonly [Reader, ...Reader[]]): void {
-    const [name, isShared] = [nameOf(readers[0].read, awaited), readers.length > 1];
+    const [{ read, tenant }] = readers;
+    const [name, isShared] = [nameOf(read, awaited), readers.length > 1];
     for (const reader of readers) {
       this.#lanesOf(from.awaited).remove(from.name, reader);
       reader.onSetApart();
     }
-    let values = 0;
-    for (const [other, count] of this.#apartValues) {
-      if (this.#apart.has(other)) values += count;
-      else this.#apartValues.delete(other);
+    let [all, own] = [0, 0];
+    for (const [other, values] of this.#apartValues) {
+      if (!this.#apart.has(other)) this.#apartValues.delete(other);
+      else [all, own] = [all + values.count, own + (values.tenant === tenant ? values.count : 0)];
     }
-    if (this.#apart.has(name) || values < (isShared ? 2 : 1) * APART_VALUES_MAX) {
-      this.#apartValues.set(name, Math.min(awaited.length, MERGED_BYTES_MAX / VALUE_BYTES_MAX));
+    const fits = isShared ? Math.max(own, all - APART_VALUES_SPARE) < 2 * APART_VALUES_MAX : all < APART_VALUES_MAX;
+    if (this.#apart.has(name) || fits) {
+      this.#apartValues.set(name, { tenant, count: Math.min(awaited.length, MERGED_BYTES_MAX / VALUE_BYTES_MAX) });
       for (const reader of readers) this.#enter(reader, awaited);
     } else if (isShared) this.#shed(from, readers);
     else readers[0].answer(DECLINED);

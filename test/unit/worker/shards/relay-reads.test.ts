@@ -219,6 +219,17 @@ describe("a key that the replica sets apart", () => {
     expect(calls).toHaveLength(2 * APART_VALUES_MAX);
   });
 
+  it("gets a lane if it has several readers, although another namespace has used up its share", async () => {
+    const { read, answer, calls } = createRelay();
+    const locked = Array.from({ length: 2 * APART_VALUES_MAX }, (_, at) => storedKey("greedy", `${at}`));
+    for (const key of [...locked, ...locked]) read(of(key));
+    await answer(batchOf(...locked.map(() => SET_APART)));
+    calls.length = 0;
+    const reads = [read(of("large")), read(of("large"))];
+    await answer(batchOf(SET_APART));
+    expect([outcomes(...reads), calls.length]).toEqual([["waits", "waits"], 1]);
+  });
+
   it("fails no batch that would have a lane to itself, although other batches name it too", async () => {
     const { read, answer } = createRelay();
     const own = Array.from({ length: 2 * APART_VALUES_MAX }, (_, at) => `${at}`);
