@@ -70,8 +70,12 @@ function sharedReport(readings: readonly Reading[]): NearCacheReport | undefined
 
 /** Returns the keys that several of the reads name. */
 export function sharedKeysOf(readings: readonly Reading[]): ReadonlySet<string> {
-  const [seen, shared] = [new Set<string>(), new Set<string>()];
-  for (const { read } of readings) for (const { key } of read.keys) (seen.has(key) ? shared : seen).add(key);
+  const [lastOf, shared] = [new Map<string, RelayedRead>(), new Set<string>()];
+  for (const { read } of readings)
+    for (const { key } of read.keys) {
+      if ((lastOf.get(key) ?? read) !== read) shared.add(key);
+      lastOf.set(key, read);
+    }
   return shared;
 }
 

@@ -254,6 +254,14 @@ describe("a key that the replica sets apart", () => {
     expect(outcomes(...reads)).toMatchObject([{ isPopular: true }, { isPopular: true }]);
   });
 
+  it("is not popular if its only reader names it twice", async () => {
+    const { read, answer } = createRelay();
+    const asked = read({ ...of("large", "large"), level: "eventual", replyBytesMax: 100 });
+    await answer(batchOf(SET_APART));
+    await answer(found(1));
+    expect(outcomes(asked)).toEqual([batchOf(itemOf(found(1)), itemOf(found(1)))]);
+  });
+
   it("fails only its own readers if it is damaged", async () => {
     const { clock, reads, awaiting } = await afterSettingApart();
     const damaged = { status: "invalid", code: "damaged" };
