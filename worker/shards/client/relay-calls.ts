@@ -2,7 +2,7 @@
 //
 //   a relay ─▶ the shard's answer, or a refusal ─▶ the result
 //           ─▶ it throws or declines ────────────▶ no result, so the edge calls the shard
-//           ─▶ it is silent ─────────────────────▶ a second relay, and the first answer counts
+//           ─▶ it is silent ─────────────────────▶ a second relay, and the first answer that is no refusal counts
 //
 // Invariant: a relay's silence or overload sends no request to the shard. All isolates would join the queue that has caused it.
 

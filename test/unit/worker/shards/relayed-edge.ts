@@ -74,6 +74,7 @@ export function createEdge(times = SHARD_CLIENT_DEFAULTS) {
   const releaseIfUnused = async (_: unknown, token: number, result: unknown) => offered.push([token, await result]);
   /** The flows that the edge has kept hot. */
   const keptHot: string[] = [];
+  const context = { timers: clock, now, random: () => world.random, times, counts, crowded, maybeInstall };
   const groupOf = () => ({
     hotWindow: (flow?: string) => (flow === world.hotFlow ? new Window(HOT_KEY_WINDOW, () => 0) : undefined),
     keepHot: (flow: string) => void keptHot.push(flow),
@@ -82,7 +83,7 @@ export function createEdge(times = SHARD_CLIENT_DEFAULTS) {
     direct: { ...scriptedRequests(direct), withDeadline, releaseIfUnused } as unknown as ShardRequests,
     relays: scriptedRelays(asked),
     topology,
-    context: { timers: clock, now, random: () => world.random, times, counts, crowded, maybeInstall, groupOf },
+    context: { ...context, groupOf, groupOfShard: () => undefined },
   });
   crowded.note(0, now());
   return {

@@ -597,6 +597,19 @@ describe.each(["read", "batch"] as const)("a direct %s whose shard is marked whi
     expect([crowded.has(0, clock.nowMs), asked.length > 0]).toEqual([isBusy, isBusy]);
   });
 
+  it.each([
+    ["another request comes while it is late", LATE_MS, false, true],
+    ["the other request comes before it is late, as on a quiet site", LATE_MS - 1, false, false],
+    ["a replica has replied meanwhile, as during an election", LATE_MS, true, false],
+  ])("marks a shard that has never been busy only if reads pile up: %s", async (_, afterMs, hasReplied, isMarked) => {
+    const { clock, crowded, attempts, send } = await setUp("none");
+    await clock.pass(afterMs);
+    if (hasReplied) attempts[1]?.({ status: "not_leader", term: 1 });
+    void send();
+    await clock.pass(2 * LATE_MS);
+    expect(crowded.has(0, clock.nowMs)).toBe(isMarked);
+  });
+
   it("keeps to the replicas if the mark is only this isolate's own failure", async () => {
     const { clock, asked, attempts } = await setUp("failure");
     await clock.pass(times.deadlineMs / 2);

@@ -123,3 +123,8 @@ test.for(["write", "batch"] as const)(
     expect(await send()).toMatchObject(DOWN);
   },
 );
+
+test("the probe of one slow read does not mark its shard", async () => {
+  const { crowded, now } = await withSilentReads(false, "write");
+  expect(crowded.has(0, now())).toBe(false);
+});
