@@ -28,7 +28,7 @@ export interface Caller {
 }
 
 export interface ShardAccess {
-  readonly requests: { withDeadline(deadlineMs: number): Pick<ShardRequests, "batch" | "fill"> };
+  readonly requests: Pick<ShardRequests, "batch"> & { withDeadline(deadlineMs: number): Pick<ShardRequests, "fill"> };
   readonly context: Pick<CallContext, "timers" | "now" | "times" | "counts" | "maybeInstall">;
   readonly topology: TopologyHolder;
   /** The id under which replicas count this relay among their readers. */
@@ -36,19 +36,17 @@ export interface ShardAccess {
 }
 
 /**
- * Returns the requests and the options of one call for these callers, which then count as reported. The call has their latest
- * deadline and their highest urgency. The relay counts their hits and misses when it answers them.
+ * Returns the options of one call for these callers, which then count as reported. The call has their highest urgency. The relay
+ * counts their hits and misses when it answers them.
  */
-export function callFor({ requests, isolate }: ShardAccess, callers: readonly Caller[], nowMs: number) {
-  let [endMs, urgency, relayedReads] = [nowMs, Number.POSITIVE_INFINITY, 0];
+export function optionsFor({ isolate }: ShardAccess, callers: readonly Caller[]) {
+  let [urgency, relayedReads] = [Number.POSITIVE_INFINITY, 0];
   for (const caller of callers) {
-    endMs = Math.max(endMs, caller.endMs);
     urgency = Math.min(urgency, caller.urgency);
     if (!caller.isReported) relayedReads++;
     caller.isReported = true;
   }
-  const options = { urgency, isolate, relayedReads, countLabel: UNCOUNTED };
-  return { requests: requests.withDeadline(endMs - nowMs), options };
+  return { urgency, isolate, relayedReads, countLabel: UNCOUNTED };
 }
 
 /**

@@ -10,7 +10,7 @@ import { taken } from "../client/shared-reads.ts";
 import type { FinalRefusal } from "../operations.ts";
 import type { RelayedFill } from "../relay-protocol.ts";
 import { awaitsLoad, isOwnLease, TIMED_OUT } from "../shard-answers.ts";
-import { type Caller, callFor, concernOf, DECLINED, passOn, type ShardAccess } from "./caller.ts";
+import { type Caller, concernOf, DECLINED, optionsFor, passOn, type ShardAccess } from "./caller.ts";
 import { Lanes, type LanesDeps } from "./lanes.ts";
 import type { RelayLimits } from "./relay-limits.ts";
 import { turnMsOf } from "./width.ts";
@@ -79,7 +79,9 @@ export class FillLanes {
     // Asks for the lease for the newest caller, whose request is the most likely to be still alive.
     const candidate = due.findLast(({ hasWaited, arrivedMs }) => !hasWaited && leftMs - arrivedMs <= FRESH_MS);
     const sender = candidate ?? oldest;
-    const { requests, options } = callFor(this.#deps, callers, leftMs);
+    const options = optionsFor(this.#deps, callers);
+    const endMs = callers.reduce((latest, caller) => Math.max(latest, caller.endMs), leftMs);
+    const requests = this.#deps.requests.withDeadline(endMs - leftMs);
     const lease = candidate === undefined ? { leaseMs: 0 } : { leaseRequestEndMs: candidate.arrivedMs + FRESH_MS };
     // After a decline, as after a refusal, the edge asks again as the same holder.
     const holderResult = candidate?.answered.then((answer) => answer ?? TIMED_OUT);

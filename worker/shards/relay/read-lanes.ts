@@ -8,7 +8,7 @@ import type { BatchOk } from "../../../durable/wire/protocol.ts";
 import { movingShardsOf } from "../../../routing/topology/edge-topology.ts";
 import type { TopologyView } from "../../../routing/topology/topology-view.ts";
 import type { RelayedRead } from "../relay-protocol.ts";
-import { type Caller, callFor, DECLINED, passOn, type ShardAccess } from "./caller.ts";
+import { type Caller, DECLINED, optionsFor, passOn, type ShardAccess } from "./caller.ts";
 import { Lanes, type LanesDeps } from "./lanes.ts";
 import { bytesOf, isSetApart, itemsOf, laneOf, mergedBatch, nearCacheFieldsOf, sharedKeysOf } from "./merging.ts";
 import type { RelayLimits } from "./relay-limits.ts";
@@ -110,7 +110,7 @@ export class ReadLanes {
   }
 
   async #call(lane: Lane, all: readonly Reader[], leftMs: number): Promise<void> {
-    const { topology, width } = this.#deps;
+    const { requests, topology, width } = this.#deps;
     const { view } = topology;
     for (const reader of all) if (!isRoutedBy(view, reader)) reader.answer(DECLINED);
     const { served, behind } = planTurn(
@@ -123,11 +123,11 @@ export class ReadLanes {
     const [sender, ...others] = served;
     if (sender === undefined) return;
     const batch = mergedBatch([sender, ...others], lane.awaited);
-    const { requests, options } = callFor(this.#deps, served, leftMs);
     const { shard, level } = sender.read;
     this.#calledMs.set(`${shard} ${level}`, leftMs);
-    const sent = { ...batch.options, ...options, shedReads: lane.shed || undefined };
+    const sent = { ...batch.options, ...optionsFor(this.#deps, served), shedReads: lane.shed || undefined };
     lane.shed = 0;
+    // The call does not end with its readers. It would stay in the shard's queue, and the lane would add one after another.
     const result = await requests.batch(shard, view, batch.operations, sent, MERGED_BYTES_MAX);
     // After a change of the owners, the next turn finds out who still belongs to this lane.
     if (result.status === "unknown" || (result.status === "unavailable" && topology.view !== view)) return;

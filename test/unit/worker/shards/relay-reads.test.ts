@@ -420,7 +420,6 @@ describe("the deadline of a request", () => {
     const asked = read({}, { sentMs: now() - 100, deadlineMs: 400 });
     const leftMs = 300 - times.replyMarginMs;
     await clock.pass(leftMs - 1);
-    expect(calls[0]?.deadlineMs).toBe(leftMs);
     expect(outcomes(asked)).toEqual(["waits"]);
     await clock.pass(1);
     expect(outcomes(asked)).toEqual([TIMED_OUT]);
@@ -430,10 +429,16 @@ describe("the deadline of a request", () => {
     expect([calls, clock.pending]).toEqual([[], 0]);
   });
 
-  it("does not shorten the call that it shares with a later one", async () => {
-    const { read, next, pace } = createRelay();
-    await pace();
-    for (const deadlineMs of [300, 4_000, 200]) read({}, { deadlineMs });
+  it("does not shorten the call of a read, which would stay in the shard's queue", async () => {
+    const { read, next } = createRelay();
+    read({}, { deadlineMs: 300 });
+    expect((await next()).deadlineMs).toBe(times.deadlineMs);
+  });
+
+  it("does not shorten the call that a fill shares with a later one", async () => {
+    const { fill, next, pace } = createRelay();
+    await pace(() => fill("first"));
+    for (const deadlineMs of [300, 4_000, 200]) fill(`${deadlineMs}`, { waitMs: 0 }, { deadlineMs });
     expect((await next()).deadlineMs).toBe(4_000 - times.replyMarginMs - TURN_MS_MIN);
   });
 
@@ -489,7 +494,9 @@ describe("a relay declines", () => {
       const asked = kind === "read" ? read({}, header) : fill("a", {}, header);
       await clock.pass(0);
       expect(outcomes(asked)).toEqual([expected]);
-      expect(calls.map((call) => call.deadlineMs < deadlineMs)).toEqual(expected === "waits" ? [true] : []);
+      expect(calls).toHaveLength(Number(expected === "waits"));
+      await clock.pass(deadlineMs - 1);
+      expect(outcomes(asked)).toEqual([expected === "waits" ? TIMED_OUT : expected]);
     },
   );
 

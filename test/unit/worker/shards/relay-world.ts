@@ -112,7 +112,7 @@ export function createRelay(
   const world = { skewMs: 0, findTopology: async (): Promise<unknown> => undefined };
   const now = () => clock.nowMs + world.skewMs;
   const relay = new Relay({
-    requests: real?.requests ?? { withDeadline: (deadlineMs) => scriptedRequests(calls, deadlineMs) },
+    requests: real?.requests ?? { ...scriptedRequests(calls), withDeadline: (ms) => scriptedRequests(calls, ms) },
     context: { timers: clock, now, times, counts, maybeInstall: (document) => topology.maybeInstall(document) },
     topology,
     order: { policyFor: (own, namespace) => own ?? (namespace === "near" ? "nearest" : undefined) },
