@@ -3,7 +3,6 @@
 import { expect, test } from "vitest";
 import type { Halo } from "../../../client/index.ts";
 import { CROWDED_MS, SHARE_INTERVAL_MS } from "../../../worker/shards/crowded-shards.ts";
-import { REPLICA_WINDOW } from "../../../worker/shards/limit/window.ts";
 import { overloaded } from "../../simulation/call-errors.ts";
 import { isRelay, type ObjectCall, ORIGIN, TOKEN } from "../../support/platform/deployment.ts";
 import { withCluster } from "../../support/platform/fixture.ts";
@@ -165,8 +164,7 @@ test("the probes of many circuits meet in relays while their shard is slow, and 
     const probers = relayed.filter(isProbe).map(({ args }) => JSON.stringify(args).match(/isolate[\\":]+(\w+)/)?.[1]);
     expect([new Set(probers).size, direct.filter(isProbe)]).toEqual([6, []]);
     deployment.onCall = () => undefined;
-    // A crowded replica reports its load, so the relays pause after a call that has met the queue.
-    await time.pass(queueMs + REPLICA_WINDOW.pauseMsMax);
+    await time.pass(3_000);
     expect(await readEach()).toEqual(Array(6).fill(1));
   }));
 

@@ -19,11 +19,6 @@ export interface ReplicaOrderDeps {
   readonly balancer: LoadBalancer;
   /** Balance policies of single requests and namespaces; absent: `balancer` decides for all. */
   readonly policies?: BalancePolicies | undefined;
-  /**
-   * Set for a relay, which calls many times a second. It takes a measured queue to drain meanwhile, and so returns to a replica
-   * that it has left. An edge calls too rarely for that: each of its reads would go to the nearest replica again.
-   */
-  readonly callsOften?: boolean | undefined;
   /** Returns a random number in [0, 1). */
   random(): number;
 }
@@ -65,7 +60,11 @@ export class ReplicaOrder {
    * puts the leader first, it comes after the other healthy voters. Healthy replicas with a queue follow those
    * without one, in the order of their queues. Otherwise the nearest one would saturate while the others have capacity.
    */
-  anyReplica({ members, leader, near }: ShardGroup, nowMs: number, policy?: BalancePolicy): readonly GroupMember[] {
+  anyReplica(
+    { members, leader, near, edge }: ShardGroup,
+    nowMs: number,
+    policy?: BalancePolicy,
+  ): readonly GroupMember[] {
     // The policy sees only healthy replicas. Otherwise all turns of an unhealthy one would go to the one after it.
     const healthy = members.filter(({ breaker }) => breaker.isAllowed(nowMs));
     const ordered = this.balanced(healthy, nowMs, policy);
@@ -79,7 +78,7 @@ export class ReplicaOrder {
     // A replica that hangs sends no reply, so it never has a measured queue. Only pings probe it now.
     const queueOf = (member: GroupMember) => {
       if (member.breaker.state(nowMs) !== "closed") return Number.MAX_VALUE;
-      return Math.max(SHORT_QUEUE_MS, member.queueMs(nowMs) - (this.#deps.callsOften ? member.queueAgeMs(nowMs) : 0));
+      return Math.max(SHORT_QUEUE_MS, member.queueMs(nowMs) - (edge.callsOften ? member.queueAgeMs(nowMs) : 0));
     };
     return all.sort((one, other) => queueOf(one) - queueOf(other));
   }

@@ -1,8 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { buildTopology } from "../../../../routing/topology/topology.ts";
 import { TopologyView } from "../../../../routing/topology/topology-view.ts";
+import { RELAY_LEARNS_EVERY_MS } from "../../../../worker/shards/group/group-member.ts";
 import { ShardGroup } from "../../../../worker/shards/group/shard-group.ts";
-import { CLUSTER } from "../fake-world.ts";
+import { PAUSE_MS_MIN } from "../../../../worker/shards/limit/window.ts";
+import { CLUSTER, from, readOk } from "../fake-world.ts";
 
 const NEAR = { cluster: "test", silenceMsMin: 250, nowMs: 0, random: () => 0 };
 const PLACE = { term: 2, index: 9 };
@@ -57,5 +59,33 @@ describe("a leader that did not answer", () => {
   it("is no reason to suspect the replica that has replaced it", () => {
     const next = new ShardGroup(viewOf("other"), 1, NEAR, afterSilence());
     expect([next.leader?.address.replica, next.suspectedLeader]).toEqual([0, undefined]);
+  });
+});
+
+describe.each([
+  { sender: "an edge", callsOften: false },
+  { sender: "a relay", callsOften: true },
+])("$sender", ({ callsOften }) => {
+  const BOUND_MS = 5_000;
+  const LAGS = { status: "not_leader", leader: 0, term: 1 } as const;
+
+  it(`tries a follower that has lagged again after a second: ${callsOften}`, () => {
+    const group = new ShardGroup(viewOf("test"), 0, { ...NEAR, callsOften });
+    for (const follower of group.members.slice(1)) {
+      const attempt = group.begin(follower, { kind: "read", isRepeatable: true, boundMs: BOUND_MS }, 0);
+      group.observe(attempt, { kind: "reply", reply: LAGS }, 0);
+    }
+    const triesAt = (ms: number) => group.freshEnough(group.members, BOUND_MS, ms) !== undefined;
+    expect([triesAt(RELAY_LEARNS_EVERY_MS - 1), triesAt(RELAY_LEARNS_EVERY_MS)]).toEqual([false, callsOften]);
+  });
+
+  it.each(["busyHeldMs", "hotHeldMs"])(`pauses only briefly after long queues with %s: ${callsOften}`, (mark) => {
+    const group = new ShardGroup(viewOf("test"), 0, { ...NEAR, callsOften });
+    const need = { kind: "read", isRepeatable: true, flow: "k" } as const;
+    for (let ms = 0; ms < 16_000; ms += 4_000) {
+      const attempt = group.begin(group.leader ?? expect.unreachable(), need, ms);
+      group.observe(attempt, { kind: "reply", reply: { ...readOk(from(0)), [mark]: 0 } }, ms + 4_000);
+    }
+    expect(group.pauseMs("k", 16_000) <= PAUSE_MS_MIN).toBe(callsOften);
   });
 });
