@@ -7,8 +7,6 @@ import { RELAYS, RELAYS_MAX } from "./relay-protocol.ts";
 export const CROWDED_MS = 15_000;
 /** The shortest time between two stores of an isolate's marks in its data centre. */
 export const SHARE_INTERVAL_MS = 5_000;
-/** Replaces that time if a mark is new. New isolates would otherwise learn only of the first shard that was marked. */
-export const NEW_MARK_INTERVAL_MS = 250;
 
 /** A shard or a width, and when a reply has named it, in milliseconds since the Unix epoch. */
 export type Mark = readonly [name: string, markedMs: number];
@@ -19,7 +17,6 @@ export class CrowdedShards {
   readonly #failedMs = new Map<string, number>();
   readonly #share: (() => void) | undefined;
   #sharedMs = Number.NEGATIVE_INFINITY;
-  #hasNewMark = false;
 
   /** `share` passes `marksAt` on to the isolates that start later in the data centre. */
   constructor(share?: () => void) {
@@ -75,11 +72,9 @@ export class CrowdedShards {
   }
 
   #note(name: string, nowMs: number): void {
-    this.#hasNewMark ||= !this.#counts(name, nowMs);
     this.#marks.set(name, nowMs);
-    if (Math.abs(nowMs - this.#sharedMs) < (this.#hasNewMark ? NEW_MARK_INTERVAL_MS : SHARE_INTERVAL_MS)) return;
+    if (Math.abs(nowMs - this.#sharedMs) < SHARE_INTERVAL_MS) return;
     this.#sharedMs = nowMs;
-    this.#hasNewMark = false;
     this.#share?.();
   }
 

@@ -1,12 +1,7 @@
 // The marks of crowded shards and of the number of relays, and how isolates pass them on.
 
 import { expect, test } from "vitest";
-import {
-  CROWDED_MS,
-  CrowdedShards,
-  NEW_MARK_INTERVAL_MS,
-  SHARE_INTERVAL_MS,
-} from "../../../../worker/shards/crowded-shards.ts";
+import { CROWDED_MS, CrowdedShards, SHARE_INTERVAL_MS } from "../../../../worker/shards/crowded-shards.ts";
 import { RELAYS, RELAYS_MAX } from "../../../../worker/shards/relay-protocol.ts";
 
 test("race: the edge's own failures are not shared, but renew a mark of a replica", () => {
@@ -17,10 +12,8 @@ test("race: the edge's own failures are not shared, but renew a mark of a replic
   expect(crowded.marksAt(CROWDED_MS)).toEqual([["shard 0", 1]]);
 });
 
-test.each([
-  { marks: "a renewed mark", shards: [0, 0, 0], intervalMs: SHARE_INTERVAL_MS },
-  { marks: "new marks", shards: [0, 1, 0], intervalMs: NEW_MARK_INTERVAL_MS },
-])("an isolate shares $marks at most once in $intervalMs ms", ({ shards, intervalMs }) => {
+test("an isolate shares its marks at most once in SHARE_INTERVAL_MS", () => {
+  const [shards, intervalMs] = [[0, 1, 0], SHARE_INTERVAL_MS];
   const sharedMs: number[] = [];
   let nowMs = 0;
   const crowded = new CrowdedShards(() => sharedMs.push(nowMs));

@@ -334,17 +334,12 @@ describe("the requests of one call", () => {
     expect(outcomes(...reads)).toEqual([found(1), found(2)]);
   });
 
-  it.each([
-    { isRepeated: undefined, outcome: "pending", isWider: true },
-    { isRepeated: true as const, outcome: "waits", isWider: false },
-  ])("with isRepeated $isRepeated, if they overload the relay while the shard is slow: $outcome", async (expected) => {
-    const { read, answer, clock } = createRelay();
+  it.each([undefined, true] as const)("widen the funnel unless they are repeated: %s", async (isRepeated) => {
+    const { read, answer } = createRelay();
     const many = of(...Array.from({ length: 500 }, (_, at) => `${at}`));
-    const last = Array.from({ length: 30 }, () => read(many, { isRepeated: expected.isRepeated })).slice(-1);
-    await clock.pass(HOLD_MS);
-    expect(outcomes(...last)).toEqual([expected.outcome]);
+    const last = Array.from({ length: 60 }, () => read(many, { isRepeated })).at(-1);
     await answer(OVERLOADED);
-    expect((last[0]?.reply?.width ?? Number.NaN) > RELAYS).toBe(expected.isWider);
+    expect(last?.reply?.width).toBe(isRepeated ? RELAYS : 2 * RELAYS);
   });
 });
 

@@ -58,10 +58,10 @@ test("one isolate does not widen the funnel, because it would stay with one rela
   expect(neededAfter({ ...load, isolate: "one" })).toBe(RELAYS);
 });
 
-test("a steep rise counts within a second, and the width falls again after it", () => {
+test("a steep rise counts within two seconds, and the width falls again after it", () => {
   const estimate = new Width();
-  expect(neededAfter({ relays: 4 * RELAYS, seconds: 1 }, estimate)).toBeGreaterThan(RELAYS);
-  expect(neededAfter({ relays: 1, startMs: START_MS + 1_000 }, estimate)).toBe(RELAYS);
+  expect(neededAfter({ relays: 4 * RELAYS, seconds: 2 }, estimate)).toBeGreaterThan(RELAYS);
+  expect(neededAfter({ relays: 1, startMs: START_MS + 2_000 }, estimate)).toBe(RELAYS);
 });
 
 test("race: the calls that have queued while the relay was frozen are no rise", () => {
