@@ -24,4 +24,12 @@ export const RELAYS: readonly Mutant[] = [
     replace: "false",
     deployment: { workloads: ["hits"], faults: ["late_commits"] },
   },
+  {
+    name: "merged-read-ignores-bound",
+    mistake: "a relay's batch accepts data of any age, whatever the bounds of its readers",
+    file: "worker/shards/relay/merging.ts",
+    find: "boundMs = Math.min(boundMs, read.boundMs ?? 0);",
+    replace: "boundMs = 3_600_000;",
+    deployment: { workloads: ["hits"], faults: [] },
+  },
 ];
