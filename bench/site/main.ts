@@ -15,7 +15,7 @@ const QUEUES = ["long", "short"] as const;
 
 const OPTIONS = {
   only: someOf(PART_NAMES, "run only these parts"),
-  seed: whole(13_001, "first seed; use others than the default ones to tune the product"),
+  seed: whole(45_001, "first seed; use others than the default ones to tune the product"),
   seeds: whole(5, "how many seeds run with the long queue; the short one gets the first"),
   queue: someOf(QUEUES, "run only with these queues, of 5 s and of 300 ms"),
   scale: whole(undefined, `divides the isolates, the requests and the capacity of objects (default: ${SCALE})`),

@@ -7,7 +7,7 @@ const HOUR_MS = 3_600_000;
 export const OBJECT_CALLS_PER_SECOND = 1_000;
 /**
  * The share of a call for which the autopilot counts a key of a relay's batch. It is half of what the key may cost, because each
- * further shard adds to the calls of all relays. So keys cause growth only once they take 80% of a replica's capacity.
+ * further shard adds to the calls of all relays. So strong keys cause growth only once they take 80% of the leader's capacity.
  */
 export const MERGED_KEY_CALLS = 0.02;
 

@@ -6,6 +6,7 @@ import { TOGETHER_BYTES_MAX } from "../../../durable/shard/reads/batched-reads.t
 import { MERGED_GETS_MAX } from "../../../durable/shard/reads/merged-path.ts";
 import { Store } from "../../../durable/store/store.ts";
 import type { BatchReply, BatchRequest, MergedGet } from "../../../durable/wire/protocol.ts";
+import { causesGrowth, needOf } from "../../../routing/autopilot/demand.ts";
 import { MERGED_KEY_CALLS, THRESHOLDS } from "../../../routing/autopilot/thresholds.ts";
 import { slotOf } from "../../../routing/slots.ts";
 import { getOf, target } from "../../simulation/transactions/requests.ts";
@@ -216,5 +217,25 @@ describe("the readers of a merged batch", () => {
     const gets = Object.fromEntries(Array.from({ length: 100 }, (_, at) => [`k${at}`, get]));
     for (let turn = 0; turn < 25; turn++, await group.clock.pass(200)) void send(leader, gets);
     expect(calls[0]).toBeCloseTo(500 * work, 0);
+  });
+
+  test.each<[string, Options, boolean]>([
+    ["strong", {}, true],
+    ["weaker", { level: "eventual" }, false],
+    ["weaker, and the platform refuses some calls", { level: "eventual", refusals: 5 }, false],
+    ["weaker, and the relay refuses readers", { level: "eventual", hints: { relayedReads: 9, shedReads: 1 } }, true],
+  ])("that are %s cause growth only without another way", async (_, options, grows) => {
+    const group = new ShardGroup({ replicas: 1 });
+    const thresholds = { ...THRESHOLDS, windowMs: 1_000, growCallsPerSecond: 1, refusingCallsPerSecondMin: 1 };
+    let hasGrown = false;
+    const report: NonNullable<ShardGroup["autopilot"]>["report"] = (demand) => {
+      hasGrown ||= causesGrowth(needOf(demand, thresholds));
+      return new Promise(() => {});
+    };
+    group.autopilot = { range: { min: 1, max: 64 }, thresholds, report };
+    const leader = restarted(group.host(0));
+    const gets = Object.fromEntries(Array.from({ length: 100 }, (_, at) => [`k${at}`, {}]));
+    for (let turn = 0; turn < 25; turn++, await group.clock.pass(200)) void send(leader, gets, options);
+    expect(hasGrown).toBe(grows);
   });
 });

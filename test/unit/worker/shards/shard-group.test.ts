@@ -89,3 +89,16 @@ describe.each([
     expect(group.pauseMs("k", 16_000) <= PAUSE_MS_MIN).toBe(callsOften);
   });
 });
+
+it.each([
+  ["a weaker read that a relay can take over", { isHandedOver: () => false }, undefined],
+  ["a strong read", { isHandedOver: () => false, needsLeader: true }, 1],
+  ["a weaker scan", {}, 1],
+])("only refusals that more shards would end are reported: %s", (_, more, expected) => {
+  const group = new ShardGroup(viewOf("test"), 0, NEAR);
+  const begin = () =>
+    group.begin(group.members[0] ?? expect.unreachable(), { kind: "read", isRepeatable: true, ...more }, 0);
+  const reply = { status: "overloaded", retryAfterMs: 1_000, shedFrom: 0 } as const;
+  group.observe(begin(), { kind: "reply", reply }, 0);
+  expect(begin().refusals).toBe(expected);
+});
