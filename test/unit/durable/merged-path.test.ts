@@ -238,4 +238,25 @@ describe("the readers of a merged batch", () => {
     for (let turn = 0; turn < 25; turn++, await group.clock.pass(200)) void send(leader, gets, options);
     expect(hasGrown).toBe(grows);
   });
+
+  const keysOf = (prefix: string) => Object.fromEntries(Array.from({ length: 100 }, (_, at) => [`${prefix}${at}`, {}]));
+  test.each<[string, Gets, number]>([
+    ["one hash tag", keysOf("{tag}"), 1],
+    ["one large value", { large: AWAITED }, 0],
+  ])("cause no growth if the relay refuses the weaker readers of %s", async (_, gets, relayedReads) => {
+    const group = new ShardGroup({ replicas: 1 });
+    const thresholds = { ...THRESHOLDS, windowMs: 1_000, refusingCallsPerSecondMin: 1 };
+    let hasGrown = false;
+    const report: NonNullable<ShardGroup["autopilot"]>["report"] = (demand) => {
+      hasGrown ||= causesGrowth(needOf(demand, thresholds));
+      return new Promise(() => {});
+    };
+    group.autopilot = { range: { min: 1, max: 64 }, thresholds, report };
+    const leader = restarted(group.host(0));
+    for (let turn = 0; turn < 25; turn++, await group.clock.pass(200)) {
+      void send(leader, gets, { level: "eventual", hints: { relayedReads, shedReads: 16 } });
+      void send(leader, { [`other${turn}`]: { isSingle: true } });
+    }
+    expect(hasGrown).toBe(false);
+  });
 });
