@@ -49,3 +49,19 @@ test.for([
     expect((await operator.published()).shards.length > 1).toBe(grows);
   }),
 );
+
+test("the cluster grows for weaker single reads that a replica's limit refuses behind relays too", () => {
+  const limited = { HALO_SHARDS: "1-4", HALO_REPLICAS: "1", HALO_REPLICA_REQUESTS_PER_SECOND: "100" };
+  return withCluster({ ...ONE_SHARD, ...limited }, async (cluster) => {
+    const { halo, operator, time } = cluster;
+    await halo.set("k", 1);
+    const crowd = crowdOf(cluster, undefined, 24);
+    const sent: Promise<unknown>[] = [];
+    // The rate is below the one that causes growth without refusals.
+    for (let at = 0; at < 3_000; at++, await time.pass(3))
+      sent.push((crowd[at % crowd.length] as Halo).get(`read:${at}`, { consistency: "eventual" }).catch(() => {}));
+    await Promise.all(sent);
+    await operator.untilSettled();
+    expect((await operator.published()).shards.length).toBeGreaterThan(1);
+  });
+}, 60_000);
