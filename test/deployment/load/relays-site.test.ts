@@ -148,6 +148,18 @@ test("after an outage, a quiet site uses a relay until its mark ends, and neithe
     expect((await edgeCallsDuring(cluster, read)).relayed).toEqual([]);
   }));
 
+test("a quiet site needs no relay for reads that arrive during a slow cold start", () =>
+  withCluster(ONE_SHARD, async (cluster) => {
+    const { deployment, halo, time } = cluster;
+    await halo.set("k", 1);
+    await time.pass(60_000);
+    for (const object of deployment.objects.values()) object.frozenUntilMs = time.nowMs + 1_200;
+    const reads = [];
+    for (let at = 0; at < 6; at++, await time.pass(250)) reads.push(halo.get(`k${at}`, { consistency: "eventual" }));
+    await Promise.all(reads);
+    expect(relaysOf(cluster)).toEqual([]);
+  }));
+
 // Race: each isolate keeps a probe running while its circuit is open, and these probes alone keep the shard overloaded.
 test("the probes of many circuits meet in relays while their shard is slow, and close the circuits afterwards", () =>
   withLowThresholds({}, async (cluster) => {
