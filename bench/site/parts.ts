@@ -220,7 +220,14 @@ export const PARTS = {
   },
   shop_3000: { ...CROWDED_SHOP, title: "the shop rises to 3,000 requests a second", perSecond: 3_000 },
   shop_5000: { ...CROWDED_SHOP, title: "the shop rises to 5,000 requests a second", perSecond: 5_000 },
-  shop_10000: { ...CROWDED_SHOP, title: "the shop rises to 10,000 requests a second", perSecond: 10_000, goals: [] },
+  shop_10000: {
+    ...CROWDED_SHOP,
+    title: "the shop rises to 10,000 requests a second",
+    perSecond: 10_000,
+    seconds: 20,
+    goals: [],
+    runsOnce: true,
+  },
   too_many_keys: {
     ...ARRIVAL,
     title: "one fixed shard gets 1.6 times the keys that it can read, for 20 s",
