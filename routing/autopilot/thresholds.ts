@@ -6,10 +6,10 @@ const HOUR_MS = 3_600_000;
 
 export const OBJECT_CALLS_PER_SECOND = 1_000;
 /**
- * The share of a call for which the autopilot counts a key of a relay's batch. It is half of what the key may cost, because each
- * further shard adds to the calls of all relays. So strong keys cause growth only once they take 80% of the leader's capacity.
+ * The share of a call for which the autopilot counts a key of a relay's batch. That is what a key in memory costs on workerd. If
+ * keys cost more, the readers that relays refuse cause the growth.
  */
-export const MERGED_KEY_CALLS = 0.02;
+export const MERGED_KEY_CALLS = 0.01;
 
 export const THRESHOLDS = {
   /** A replica counts its calls in windows of this length. The lower of the last two is its load. */

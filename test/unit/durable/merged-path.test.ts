@@ -219,31 +219,13 @@ describe("the readers of a merged batch", () => {
     expect(calls[0]).toBeCloseTo(500 * work, 0);
   });
 
-  test.each<[string, Options, boolean]>([
-    ["strong", {}, true],
-    ["weaker", { level: "eventual" }, false],
-    ["weaker, and the platform refuses some calls", { level: "eventual", refusals: 5 }, false],
-    ["weaker, and the relay refuses readers", { level: "eventual", hints: { relayedReads: 9, shedReads: 1 } }, true],
-  ])("that are %s cause growth only without another way", async (_, options, grows) => {
-    const group = new ShardGroup({ replicas: 1 });
-    const thresholds = { ...THRESHOLDS, windowMs: 1_000, growCallsPerSecond: 1, refusingCallsPerSecondMin: 1 };
-    let hasGrown = false;
-    const report: NonNullable<ShardGroup["autopilot"]>["report"] = (demand) => {
-      hasGrown ||= causesGrowth(needOf(demand, thresholds));
-      return new Promise(() => {});
-    };
-    group.autopilot = { range: { min: 1, max: 64 }, thresholds, report };
-    const leader = restarted(group.host(0));
-    const gets = Object.fromEntries(Array.from({ length: 100 }, (_, at) => [`k${at}`, {}]));
-    for (let turn = 0; turn < 25; turn++, await group.clock.pass(200)) void send(leader, gets, options);
-    expect(hasGrown).toBe(grows);
-  });
-
   const keysOf = (prefix: string) => Object.fromEntries(Array.from({ length: 100 }, (_, at) => [`${prefix}${at}`, {}]));
-  test.each<[string, Gets, number]>([
-    ["one hash tag", keysOf("{tag}"), 1],
-    ["one large value", { large: AWAITED }, 0],
-  ])("cause no growth if the relay refuses the weaker readers of %s", async (_, gets, relayedReads) => {
+  test.each<[string, Gets, number, boolean]>([
+    ["none of them", keysOf("k"), 0, false],
+    ["those of many keys", keysOf("k"), 16, true],
+    ["those of one hash tag", keysOf("{tag}"), 16, false],
+    ["those of one large value", { large: AWAITED }, 16, false],
+  ])("cause growth only if that ends the relay's refusals, and it refuses %s", async (_, gets, shedReads, grows) => {
     const group = new ShardGroup({ replicas: 1 });
     const thresholds = { ...THRESHOLDS, windowMs: 1_000, refusingCallsPerSecondMin: 1 };
     let hasGrown = false;
@@ -254,9 +236,9 @@ describe("the readers of a merged batch", () => {
     group.autopilot = { range: { min: 1, max: 64 }, thresholds, report };
     const leader = restarted(group.host(0));
     for (let turn = 0; turn < 25; turn++, await group.clock.pass(200)) {
-      void send(leader, gets, { level: "eventual", hints: { relayedReads, shedReads: 16 } });
-      void send(leader, { [`other${turn}`]: { isSingle: true } });
+      void send(leader, gets, { level: "eventual", hints: { relayedReads: 1, shedReads } });
+      if (turn % 2 === 0) void send(leader, { [`other${turn}`]: { isSingle: true } });
     }
-    expect(hasGrown).toBe(false);
+    expect(hasGrown).toBe(grows);
   });
 });
