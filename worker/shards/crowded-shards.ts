@@ -1,6 +1,7 @@
 // Pure. The shards whose reads go to relays, and the number of those relays (README.md#the-funnel).
 
 import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
+import { hash32 } from "../../routing/hash.ts";
 import { RELAYS, RELAYS_MAX } from "./relay-protocol.ts";
 
 /** How long a mark counts. It spans the pause between two calls of an isolate whose near cache serves most reads. */
@@ -8,7 +9,10 @@ export const CROWDED_MS = 15_000;
 /** The shortest time between two stores of an isolate's marks in its data centre. */
 export const SHARE_INTERVAL_MS = 5_000;
 
-/** A shard or a width, and when a reply has named it, in milliseconds since the Unix epoch. */
+/** The most popular keys that an isolate remembers, and stores in its data centre. */
+export const FLOWS_MAX = 32;
+
+/** A shard, a popular key or a width, and when a reply has named it, in milliseconds since the Unix epoch. */
 export type Mark = readonly [name: string, markedMs: number];
 
 export class CrowdedShards {
@@ -38,6 +42,20 @@ export class CrowdedShards {
 
   hasFailed(shard: number, level: ConsistencyLevel, nowMs: number): boolean {
     return counts(this.#failedMs.get(`${shard} ${level}`), nowMs);
+  }
+
+  /** Notes that a relay has found several readers for a popular key. Its replicas no longer see the reads that make it hot. */
+  noteFlow(flow: string, nowMs: number): void {
+    const name = nameOf(flow);
+    if (!this.#marks.has(name)) {
+      for (const other of this.#marks.keys()) if (!this.#counts(other, nowMs)) this.#marks.delete(other);
+      if ([...this.#marks.keys()].filter((other) => other.startsWith("flow ")).length >= FLOWS_MAX) return;
+    }
+    this.#note(name, nowMs);
+  }
+
+  hasFlow(flow: string, nowMs: number): boolean {
+    return this.#marks.size > 0 && this.#counts(nameOf(flow), nowMs);
   }
 
   /** Notes how many relays a relay has found necessary. */
@@ -81,6 +99,11 @@ export class CrowdedShards {
   #counts(name: string, nowMs: number): boolean {
     return counts(this.#marks.get(name), nowMs);
   }
+}
+
+/** A hash keeps the names of keys out of the data centre's cache. A collision costs a hop. */
+function nameOf(flow: string): string {
+  return `flow ${hash32(flow)}`;
 }
 
 /** A mark's time may be in the future, because this clock may have been set back, or another isolate's may be ahead. */

@@ -1,7 +1,7 @@
 // The marks of crowded shards and of the number of relays, and how isolates pass them on.
 
 import { expect, test } from "vitest";
-import { CROWDED_MS, CrowdedShards, SHARE_INTERVAL_MS } from "../../../../worker/shards/crowded-shards.ts";
+import { CROWDED_MS, CrowdedShards, FLOWS_MAX, SHARE_INTERVAL_MS } from "../../../../worker/shards/crowded-shards.ts";
 import { RELAYS, RELAYS_MAX } from "../../../../worker/shards/relay-protocol.ts";
 
 test("race: the edge's own failures are not shared, but renew a mark of a replica", () => {
@@ -37,4 +37,14 @@ test("the largest width counts until it is CROWDED_MS old, also in an isolate th
   second.adopt(first.marksAt(1));
   const widths = [-1, 0, 1].map((ms) => second.widthAt(CROWDED_MS + ms));
   expect(widths).toEqual([RELAYS_MAX, 2 * RELAYS, RELAYS]);
+});
+
+test("a new isolate adopts a limited number of popular keys, whose names are not stored", () => {
+  const [first, second] = [new CrowdedShards(), new CrowdedShards()];
+  for (let at = 0; at <= FLOWS_MAX; at++) first.noteFlow(`bounded secret:${at}`, 0);
+  second.adopt(first.marksAt(1));
+  expect([0, FLOWS_MAX].map((at) => second.hasFlow(`bounded secret:${at}`, 1))).toEqual([true, false]);
+  expect(JSON.stringify(first.marksAt(1))).not.toContain("secret");
+  first.noteFlow("bounded later", CROWDED_MS);
+  expect(first.hasFlow("bounded later", CROWDED_MS)).toBe(true);
 });

@@ -72,12 +72,9 @@ export function createEdge(times = SHARD_CLIENT_DEFAULTS) {
   /** The leases that the edge has offered for release, each with the result of its fill. */
   const offered: unknown[] = [];
   const releaseIfUnused = async (_: unknown, token: number, result: unknown) => offered.push([token, await result]);
-  /** The flows that the edge has kept hot. */
-  const keptHot: string[] = [];
   const context = { timers: clock, now, random: () => world.random, times, counts, crowded, maybeInstall };
   const groupOf = () => ({
     hotWindow: (flow?: string) => (flow === world.hotFlow ? new Window(HOT_KEY_WINDOW, () => 0) : undefined),
-    keepHot: (flow: string) => void keptHot.push(flow),
   });
   const requests = new RelayedRequests({
     direct: { ...scriptedRequests(direct), withDeadline, releaseIfUnused } as unknown as ShardRequests,
@@ -87,7 +84,7 @@ export function createEdge(times = SHARD_CLIENT_DEFAULTS) {
   });
   crowded.note(0, now());
   return {
-    ...{ clock, topology, requests, direct, asked, offered, keptHot, world, counts, crowded, now },
+    ...{ clock, topology, requests, direct, asked, offered, world, counts, crowded, now },
     read: (more: Partial<ClientRead> = {}) => requests.read({ ...KEY, level: "strong", ...more }),
     fill: (more: Partial<FillOptions> = {}, expectsMiss = true) =>
       requests.fill({ ...KEY, leaseMs: 9_000, waitMs: 3_000, isEarly: false, holder: "me", ...more }, expectsMiss),

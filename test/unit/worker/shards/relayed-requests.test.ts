@@ -66,14 +66,20 @@ describe("an edge", () => {
     },
   );
 
-  it.each([true, false])("keeps a key hot only if the relay has found it popular: %s", async (isPopular) => {
-    const { read, asked, relaysAsked, keptHot } = createEdge();
+  it.each([
+    [true, true],
+    [true, false],
+    [false, true],
+  ])("marks a key only if it is hot (%s), and popular at the relay (%s)", async (isHot, isPopular) => {
+    const { read, asked, relaysAsked, crowded, now, world } = createEdge();
+    const flow = `eventual ${KEY.key}`;
+    if (isHot) world.hotFlow = flow;
     const reading = read({ level: "eventual" });
     await relaysAsked();
     const result = { ...forEachKey(found(1), 1), ...(isPopular && { isPopular }) } as RelayReply["result"];
     asked[0]?.end({ replies: [{ result }] });
     await reading;
-    expect(keptHot).toEqual(isPopular ? [`eventual ${KEY.key}`] : []);
+    expect(crowded.hasFlow(flow, now())).toBe(isHot && isPopular);
   });
 
   it.each([
