@@ -90,9 +90,11 @@ describe.each([
   });
 });
 
+const isHandedOver = (): boolean => false;
+
 it.each([
-  ["a weaker read that a relay can take over", { isHandedOver: () => false }, undefined],
-  ["a strong read", { isHandedOver: () => false, needsLeader: true }, 1],
+  ["a weaker read that a relay can take over", { isHandedOver }, undefined],
+  ["a strong read", { isHandedOver, needsLeader: true }, 1],
   ["a weaker scan", {}, 1],
 ])("only refusals that more shards would end are reported: %s", (_, more, expected) => {
   const group = new ShardGroup(viewOf("test"), 0, NEAR);
