@@ -5,17 +5,17 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { percent } from "../world/comparison-report.ts";
 import { markdown } from "../world/markdown.ts";
 import { projectFile, withParts } from "../world/recording.ts";
+import { SESSION_SHARE, SESSION_WRITE_SHARE } from "./application.ts";
 import { PART_NAMES, PARTS, type PartName, QUEUES_MS } from "./parts.ts";
 import { pricesTable } from "./prices.ts";
+import { PER_SECOND } from "./run.ts";
 import type { Figures } from "./seconds.ts";
+import { PRICE_SHARE, VIEW_SHARE } from "./shop.ts";
 
 /** The tables of each page. */
 const TABLES = {
   "docs/understand/benchmarks.md": { site: siteTable },
-  "docs/pricing.md": {
-    site: ({ deploy_get = [], strong_get = [] }: Runs) =>
-      pricesTable({ "With a bound of five seconds": deploy_get, "At `strong`": strong_get }),
-  },
+  "docs/pricing.md": { site: monthlyPrices },
 };
 type Page = keyof typeof TABLES;
 export const PAGES = Object.keys(TABLES) as Page[];
@@ -36,6 +36,16 @@ export function withRecordedSite(page: Page): string {
 
 function readRecorded(): Runs {
   return JSON.parse(readFileSync(RECORDED, "utf8"));
+}
+
+function monthlyPrices({ deploy_get = [], strong_get = [], shop_5000 = [] }: Runs): string {
+  const writesPerSecond = PER_SECOND * SESSION_SHARE * SESSION_WRITE_SHARE;
+  const shopWrites = PARTS.shop_5000.perSecond * (VIEW_SHARE + PRICE_SHARE);
+  return pricesTable([
+    { title: "With a bound of five seconds", runs: deploy_get, writesPerSecond },
+    { title: "At `strong`", runs: strong_get, writesPerSecond },
+    { title: "The shop", runs: shop_5000, writesPerSecond: shopWrites },
+  ]);
 }
 
 function siteTable(recorded: Runs): string {

@@ -6,8 +6,6 @@
 import PRICES from "../../common/list-prices.json" with { type: "json" };
 import { median, sum } from "../harness/statistics.ts";
 import { markdown } from "../world/markdown.ts";
-import { SESSION_SHARE, SESSION_WRITE_SHARE } from "./application.ts";
-import { PER_SECOND } from "./run.ts";
 import type { Figures } from "./seconds.ts";
 
 const DAYS = 30;
@@ -18,13 +16,18 @@ const WRITE_DOLLARS = 2.64 - PRICES.workerMillionRequests - PRICES.objectMillion
 const SHARD_DOLLARS = DAYS * 0.49;
 const RELAY_DOLLARS = MILLION_SECONDS * PRICES.objectGb * PRICES.objectMillionGbSeconds;
 
-/** `runsOf`: the runs of each row, by its title. */
-export function pricesTable(runsOf: Readonly<Record<string, readonly Figures[]>>): string {
-  const rows = Object.entries(runsOf).map(([title, runs]) => {
+interface Priced {
+  readonly title: string;
+  readonly runs: readonly Figures[];
+  readonly writesPerSecond: number;
+}
+
+export function pricesTable(sites: readonly Priced[]): string {
+  const rows = sites.map(({ title, runs, writesPerSecond }) => {
     const usual = (name: keyof Figures) => median(runs.map((run) => run[name]));
     const items = [
       usual("steady_real_calls_per_second") * MILLION_SECONDS * PRICES.objectMillionRequests,
-      PER_SECOND * SESSION_SHARE * SESSION_WRITE_SHARE * MILLION_SECONDS * WRITE_DOLLARS,
+      writesPerSecond * MILLION_SECONDS * WRITE_DOLLARS,
       usual("shards") * SHARD_DOLLARS + usual("steady_relays") * RELAY_DOLLARS,
     ].map((dollars) => 10 * Math.round(dollars / 10));
     return [title, ...[...items, sum(items)].map((dollars) => `$${dollars.toLocaleString("en-US")}`)];

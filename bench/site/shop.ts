@@ -12,8 +12,8 @@ const LISTED_MIN = 30;
 const LISTED_MAX = 50;
 const STORED_PER_BATCH = 100;
 /** The shares of the requests that count a view, and that change a price. */
-const VIEW_SHARE = 0.05;
-const PRICE_SHARE = 0.005;
+export const VIEW_SHARE = 0.05;
+export const PRICE_SHARE = 0.005;
 
 export interface Catalogue {
   /** The products are divided evenly among so many departments. A request lists products of one department. */
