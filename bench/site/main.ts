@@ -56,7 +56,7 @@ export const site = command("site", OPTIONS, async (options) => {
   const verdicts = names.flatMap((name) =>
     PARTS[name].goals.flatMap(({ id, title, most, of }) => {
       const part: Part = PARTS[name];
-      const goal = noisy(target(`${name}.${id}`, `${part.title}: ${title}`, { most }, "", part.whyMissed));
+      const goal = noisy(target(`${name}.${id}`, `${part.title}: ${title}`, { most }, ""));
       return judge([goal], { [goal.id]: found(of(measured[name])) });
     }),
   );

@@ -60,10 +60,10 @@ function siteTable(recorded: Runs): string {
     const early = worst("bad_seconds_before");
     const bad = `${worst("bad_seconds")} of ${worst("seconds")}${early > 0 ? ` (${early})` : ""}`;
     const cells = [...failed, `${worst("loads")}`, bad, `${worst("bad_until_seconds") || "–"}`, `${worst("shards")}`];
-    return [[title.charAt(0).toUpperCase() + title.slice(1), ...cells]];
+    return [[title.charAt(0).toUpperCase() + title.slice(1), `${runs.length}`, ...cells]];
   });
   return markdown(
-    ["Event", "Failed, long queue", "Failed, short queue", "Loads", "Bad seconds", "Last bad second", "Shards"],
+    ["Event", "Runs", "Failed, long queue", "Failed, short queue", "Loads", "Bad seconds", "Last bad second", "Shards"],
     rows,
   );
 }

@@ -35,8 +35,6 @@ interface Goal {
 export interface Part extends Scenario {
   readonly title: string;
   readonly goals: readonly Goal[];
-  /** The explanation of a missed target. */
-  readonly whyMissed?: string;
   /** Replaces the default scale. */
   readonly scale?: number;
   /** Whether the part has only its first run. Default: false. */
@@ -182,7 +180,6 @@ export const PARTS = {
   relay: {
     ...RELAY_HANGS,
     title: "`strong`, one of two relays hangs",
-    whyMissed: "Requests are slow, and none fails. The next row has a lower rate.",
   },
   relay_3000: {
     ...RELAY_HANGS,
@@ -193,14 +190,12 @@ export const PARTS = {
     ...BUSY,
     title: "the page is purged, and its values load for 5 s",
     cause: slowDownSource,
-    whyMissed: "The cause is the overload after a hard purge.",
   },
   shop: {
     ...SHOP,
     title: "the shop, with calls held for 2 s",
     cause: holdCalls,
     goals: [FEW_ARE_LOST, worst("bad_until_seconds", "seconds until the last bad one", 15)],
-    whyMissed: "The calls that were held arrive together, and overload the shards.",
   },
   shop_2000: {
     ...LARGE_SHOP,
