@@ -135,11 +135,9 @@ export const PARTS = {
   },
   deploy_purge: {
     ...VERSIONED,
-    title: "the same, and then a hard purge of the page, at a scale of 16",
+    title: "the same, and then a hard purge of the page",
     cause: deployAndPurge,
     goals: RECOVERS_SOON,
-    // The result depends on how soon the page's keys count as hot. At a larger scale, that takes too many calls.
-    scale: 16,
   },
   deploy_empty: {
     ...VERSIONED,
