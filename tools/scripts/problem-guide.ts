@@ -33,9 +33,9 @@ const AVAILABILITY = {
   },
   overloaded: {
     meaning:
-      "Halo has shed the request to protect itself. Either a replica gets more calls than it can serve, or the Worker's isolate has no memory left for another large body.",
+      "Halo has shed the request to protect itself. A replica gets more calls than it can serve, a [relay](../understand/architecture.md#a-crowded-shard) has more reads than the shard can serve, or the Worker's isolate has no memory left for another large body.",
     action:
-      "Retry after `Retry-After`, as the client does by itself. The cluster [adds shards](../understand/autopilot.md) unless one key causes the load. If the error lasts, follow [A shard is overloaded](../operate/runbooks/requests.md#a-shard-is-overloaded).",
+      "Retry after `Retry-After`, as the client does by itself. The cluster [adds shards](../understand/autopilot.md) if that would help. If the error lasts, follow [A shard is overloaded](../operate/runbooks/requests.md#a-shard-is-overloaded).",
   },
   "purge-incomplete": {
     meaning:
