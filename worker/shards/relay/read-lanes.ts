@@ -45,8 +45,12 @@ interface Lane {
   readonly backlog: Backlog;
   /** The readers of the last call that still wait, because of the limits on bytes. */
   unanswered: number;
-  /** The readers that it has refused, and not reported to the shard yet. */
-  shed: number;
+  readonly shed: Shed;
+}
+
+/** The readers that were refused, and not reported to the shard yet. */
+interface Shed {
+  count: number;
 }
 
 export class ReadLanes {
@@ -55,6 +59,8 @@ export class ReadLanes {
   readonly #apart: Lanes<Reader>;
   /** By name: how many large values a call of such a lane may bring, and for whom. */
   readonly #apartValues = new Map<string, { readonly tenant: string; readonly count: number }>();
+  /** By shard. Only a call that awaits keys may report the readers of keys set apart, or the autopilot would grow for them. */
+  readonly #apartShed = new Map<number, Shed>();
   /** By shard and level: the time of the last call. Their other lanes do not count, because one tenant can open any number. */
   readonly #calledMs = new Map<string, number>();
 
@@ -79,7 +85,8 @@ export class ReadLanes {
   #enter(reader: Reader, awaited: readonly string[]): void {
     const name = nameOf(reader.read, awaited);
     this.#lanesOf(awaited).add(name, reader, () => {
-      const lane = { name, awaited, backlog: new Backlog(), unanswered: 0, shed: 0 };
+      const shed = awaited.length === 0 ? { count: 0 } : this.#apartShedOf(reader.read);
+      const lane = { name, awaited, backlog: new Backlog(), unanswered: 0, shed };
       return (callers, leftMs) => this.#call(lane, callers, leftMs);
     });
   }
@@ -101,8 +108,14 @@ export class ReadLanes {
     if (this.#apart.has(name) || fits) {
       this.#apartValues.set(name, { tenant, count: Math.min(awaited.length, MERGED_BYTES_MAX / VALUE_BYTES_MAX) });
       for (const reader of readers) this.#enter(reader, awaited);
-    } else if (isShared) this.#shed(from, readers);
+    } else if (isShared) this.#shed(this.#apartShedOf(read), readers);
     else readers[0].answer(DECLINED);
+  }
+
+  #apartShedOf({ shard }: RelayedRead): Shed {
+    const shed = this.#apartShed.get(shard) ?? { count: 0 };
+    this.#apartShed.set(shard, shed);
+    return shed;
   }
 
   #lanesOf(awaited: readonly string[]): Lanes<Reader> {
@@ -118,15 +131,15 @@ export class ReadLanes {
       keysPerTurnOf(width()),
     );
     const isOverloaded = lane.backlog.note(behind.length + lane.unanswered, leftMs);
-    if (isOverloaded) this.#shed(lane, behind);
+    if (isOverloaded) this.#shed(lane.shed, behind);
     lane.unanswered = 0;
     const [sender, ...others] = served;
     if (sender === undefined) return;
     const batch = mergedBatch([sender, ...others], lane.awaited);
     const { shard, level } = sender.read;
     this.#calledMs.set(`${shard} ${level}`, leftMs);
-    const sent = { ...batch.options, ...optionsFor(this.#deps, served), shedReads: lane.shed || undefined };
-    lane.shed = 0;
+    const sent = { ...batch.options, ...optionsFor(this.#deps, served), shedReads: lane.shed.count || undefined };
+    lane.shed.count = 0;
     // The call does not end with its readers. It would stay in the shard's queue, and the lane would add one after another.
     const result = await requests.batch(shard, view, batch.operations, sent, MERGED_BYTES_MAX);
     // After a change of the owners, the next turn finds out who still belongs to this lane.
@@ -137,13 +150,13 @@ export class ReadLanes {
     }
     const unanswered = this.#answer(lane, served, batch, result);
     lane.unanswered = unanswered.length;
-    if (isOverloaded) this.#shed(lane, unanswered);
+    if (isOverloaded) this.#shed(lane.shed, unanswered);
   }
 
-  #shed(lane: Lane, readers: readonly Reader[]): void {
+  #shed(shed: Shed, readers: readonly Reader[]): void {
     const retryAfterMs = this.#deps.context.times.overloadedRetryAfterMs;
     for (const reader of readers) reader.answer({ status: "overloaded", retryAfterMs });
-    lane.shed += readers.length;
+    shed.count += readers.length;
   }
 
   /** Returns the readers that need a further call, because of the limits on bytes. */

@@ -219,6 +219,17 @@ describe("a key that the replica sets apart", () => {
     expect(calls).toHaveLength(2 * APART_VALUES_MAX);
   });
 
+  it("has its refused readers reported by a call that awaits a key, so that they cause no growth", async () => {
+    const { read, answer, calls, clock } = createRelay();
+    const keys = Array.from({ length: 2 * APART_VALUES_MAX + 1 }, (_, at) => `${at}`);
+    for (const key of [...keys, ...keys]) read(of(key));
+    await answer(batchOf(...keys.map(() => SET_APART)));
+    read(of("free"));
+    await clock.pass(TURN_MS_MIN);
+    const reports = calls.map(({ request }) => request).filter(({ shedReads }) => shedReads !== undefined);
+    expect(reports).toMatchObject([{ shedReads: 2, merged: { gets: [{ isAwaited: true }] } }]);
+  });
+
   it("gets a lane if it has several readers, although another namespace has used up its share", async () => {
     const { read, answer, calls } = createRelay();
     const locked = Array.from({ length: 2 * APART_VALUES_MAX }, (_, at) => storedKey("greedy", `${at}`));
