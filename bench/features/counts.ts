@@ -11,7 +11,9 @@ const SEED = 1;
 /** Simulated time for the work that follows a reply. It is too short for the objects to hibernate. */
 const AFTERMATH_MS = 1_000;
 
-export const SETTINGS = { HALO_SHARDS: "1", HALO_REPLICAS: "3", HALO_STANDBY: "off" };
+export function settingsOf({ shards = 1 }: Pick<Job, "shards">): Record<string, string> {
+  return { HALO_SHARDS: `${shards}`, HALO_REPLICAS: "3", HALO_STANDBY: "off" };
+}
 
 /** Requests to the edge, its calls to objects, their written rows and SQL queries, and the simulated time. */
 export type Counts = Record<"requests" | "calls" | "rows" | "queries" | "ms", number>;
@@ -19,7 +21,7 @@ export type Counts = Record<"requests" | "calls" | "rows" | "queries" | "ms", nu
 export async function countsOf(job: Job, size: number, file: string): Promise<Counts> {
   const time = new VirtualTime();
   const uninstall = time.install(SEED);
-  const deployment = new Deployment(time, SETTINGS);
+  const deployment = new Deployment(time, settingsOf(job));
   const realFetch = globalThis.fetch;
   globalThis.fetch = (url, init) => deployment.fetch(String(url), init ?? {});
   try {

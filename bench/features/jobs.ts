@@ -1,7 +1,9 @@
 // The jobs, and what their peers do instead. The same code runs in a Worker, and in Node for the simulator.
 // A job throws if its result is wrong.
 
+import { Hono } from "hono";
 import { haloDriver as bentoDriver } from "../../client/adapters/bentocache.ts";
+import { cache } from "../../client/adapters/hono.ts";
 import { httpCache } from "../../client/adapters/http.ts";
 import { KeyvHalo } from "../../client/adapters/keyv.ts";
 import unstorageDriver from "../../client/adapters/unstorage.ts";
@@ -30,7 +32,7 @@ export interface Stores {
   cli(command: string, options: readonly string[], content?: string): Promise<void>;
 }
 
-/** Rounds count from 0. */
+/** Each round of a size has another number. */
 type Step = (stores: Stores, size: number, round: number) => Promise<unknown>;
 
 /** `seed` runs once for each size, and `before` in each round. Only `run` is measured. */
@@ -50,6 +52,8 @@ export interface Job extends Steps {
   readonly peer: Steps;
   /** Whether `before` and `run` reach the Worker over HTTP, instead of running in it. */
   readonly isOutside?: boolean;
+  /** The job's number of shards. Default: 1. */
+  readonly shards?: number;
 }
 
 /** How often a round makes a short call. Those of the plain object would otherwise be lost in the noise. */
@@ -174,10 +178,10 @@ function getsLarge<T>(type: "json" | "text" | "arrayBuffer", codec: Codec<T>): J
   };
 }
 
-/** The keys of a round of `get_many_cold`. No earlier round has read them. */
-const coldKeys = (count: number, round: number) => keysOf(count, round * count);
 /** More values than a replica keeps in memory. */
 const COLD_KEYS = 10_000;
+/** The keys of a round of `get_many_cold`. No earlier round that is measured has read them. */
+const coldKeys = (count: number, round: number) => keysOf(count, (round * count) % COLD_KEYS);
 const fillCold: Step = async (on) => {
   await fill(1_000)(on, COLD_KEYS, 0);
   // Waits until the checkpoints have ended, and the shard is quiet.
@@ -212,6 +216,29 @@ function overHttp(job: Job, operationOf: (pair: Pair) => object): Job {
   };
 }
 
+const LOCALES = ["en", "de"];
+
+/** Requests a page that depends on a variable, in each of its locales. Returns how often its handler has run. */
+async function rendersOf({ halo }: Stores, size: number, visits: number): Promise<number> {
+  let renders = 0;
+  const app = new Hono<{ Variables: { locale: string } }>()
+    .use((c, next) => {
+      c.set("locale", c.req.header("X-Locale") ?? "");
+      return next();
+    })
+    .use(cache({ halo, ttlMs: 3_600_000 }))
+    .get("*", (c) => {
+      renders++;
+      return c.html(c.var.locale.padEnd(size, "x"));
+    });
+  for (let visit = 0; visit < visits; visit++) {
+    const locale = LOCALES[visit % LOCALES.length] as string;
+    const page = await (await app.request(`${PAGE}/${size}`, { headers: { "X-Locale": locale } })).text();
+    check(page.startsWith(locale) && page.length === size);
+  }
+  return renders;
+}
+
 const unused = async () => [];
 
 export const JOBS: Readonly<Record<string, Job>> = {
@@ -220,7 +247,7 @@ export const JOBS: Readonly<Record<string, Job>> = {
   get_stream: reads("`getStream`", async (halo, key) => lengthOf(await halo.getStream(key))),
   get_or_set: reads("`getOrSet`", (halo, key) => halo.getOrSet(key, () => "", text)),
   fill: writes("`getOrSet` that loads", (halo, key, value) =>
-    halo.getOrSet(`${key}:${value.length}:${value[0]}`, () => value, text),
+    halo.getOrSet(`${key}:${value.length}:${Number.parseInt(value, 10)}`, () => value, text),
   ),
   set: writes("`set`", (halo, key, value) => halo.set(key, value, text)),
   set_stream: writes("`setStream`", (halo, key, value) => halo.setStream(key, new Blob([value]))),
@@ -280,6 +307,14 @@ export const JOBS: Readonly<Record<string, Job>> = {
   scan_one: lists("`scan` with one match", (halo) => scanned(halo, "product:0"), 1),
   count: lists("`count`", (halo) => halo.count()),
   purge: writesMany("`purge` of a prefix", (halo) => halo.purge({ prefixes: ["product:"] }), fill()),
+  purge_shards: {
+    ...writesMany(
+      "`purge` of a tag on four shards",
+      (halo) => halo.purge({ tags: ["products"] }),
+      ({ halo }, count, round) => halo.setMany(pairsOf(count, 100, round), text, { tags: ["products"] }),
+    ),
+    shards: 4,
+  },
   large_json: getsLarge("json", json),
   large_text: getsLarge("text", text),
   large_bytes: getsLarge("arrayBuffer", bytes),
@@ -329,6 +364,14 @@ export const JOBS: Readonly<Record<string, Job>> = {
     size: 10_000,
     seed: ({ halo }, size) =>
       httpCache(halo).put(PAGE, new Response(textOf(size), { headers: { "Cache-Control": "max-age=3600" } })),
+  },
+  page_inputs: {
+    title: "a strong hit of a Hono page that depends on a variable, N bytes",
+    size: 10_000,
+    seed: (on, size) => rendersOf(on, size, TIMES),
+    run: async (on, size) => check((await rendersOf(on, size, TIMES)) === 0),
+    times: TIMES,
+    peer: PLAIN_GET,
   },
   http_gets: overHttp(readsMany("HTTP batch of gets", unused), ([key]) => ({ op: "get", key })),
   http_sets: overHttp(writesMany("HTTP batch of sets", unused), ([key, text]) => ({ op: "set", key, value: { text } })),

@@ -52,6 +52,7 @@ const AIMS = [
   aim("import_wrangler_10k", "import of 300 values of 10 kB: simulated ms", 1_000, larger("ms")),
   aim("import_wrangler_100k", "import of 30 values of 100 kB: simulated ms", 1_000, larger("ms")),
   aim("keyv_set_many", "Keyv's `setMany` of 1,000: calls", 2, larger("calls")),
+  aim("keyv_has_many", "Keyv's `hasMany` of 1,000: calls", 3, larger("calls")),
   aim("unstorage_set_items", "unstorage's `setItems` of 1,000: calls", 2, larger("calls")),
   aim("get_many_large", "`getMany` of 1,000 values of 25 kB: calls", 11, larger("calls")),
   aim("kv_bulk_get_large", "KV's bulk `get` of 100 values of 240 kB: calls", 11, larger("calls")),
@@ -95,8 +96,9 @@ async function measure(isChosen: (name: string) => boolean): Promise<Map<string,
   process.env.TMPDIR = directory;
   process.once("exit", () => rmSync(directory, { recursive: true, maxRetries: 5 }));
   const jobs = Object.entries(JOBS).filter(([name]) => isChosen(name));
-  // Jobs with a target run alone, so that they do not pay for the merges of others. So do exports, which read all data.
-  const alone = jobs.filter(([name, job]) => job.isOutside || AIMS.some(({ id }) => id === name));
+  // Jobs with a target run alone, so that they do not pay for the merges of others. So do exports, which read all data,
+  // and jobs that need another cluster.
+  const alone = jobs.filter(([name, job]) => job.isOutside || job.shards || AIMS.some(({ id }) => id === name));
   const times = await cpuTimes(
     jobs.filter((job) => !alone.includes(job)),
     ROUNDS.shared,
