@@ -1,5 +1,6 @@
-// The README's "Run it from a clone": requests to `npm start`, `npm run dev` and `wrangler deploy`. Its blocks run as
-// they stand, in a copy of the sources. Only the ports are others, and the deployment is a dry run.
+// The README's two sections about a clone: requests to `npm start`, `npm run dev` and `wrangler deploy`. Their blocks run
+// as they stand, in a copy of the sources that replaces `git clone` and `npm ci`. Only the ports are others, and the
+// deployment is a dry run.
 
 import { cp, mkdtemp, readdir, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -27,9 +28,9 @@ const FOLDERS = [
 ];
 const FILES = [".gitignore", ".npmrc", "package.json", "tsconfig.json", "wrangler.toml"];
 
-const SECTION = /^## Run it from a clone\n.*?^## /ms.exec(read("README.md"))?.[0] ?? "";
-const [REQUESTS = "", DEVELOP = "", DEPLOY = "", ...UNTESTED] = blocksOfPage("README.md", SECTION).map(({ code }) =>
-  code.trim(),
+const SECTIONS = (read("README.md").match(/^## .* a clone\n[\s\S]*?(?=^## )/gm) ?? []).join("");
+const [START = "", REQUESTS = "", DEVELOP = "", DEPLOY = "", ...UNTESTED] = blocksOfPage("README.md", SECTIONS).map(
+  ({ code }) => code.trim(),
 );
 
 let directory: string;
@@ -70,7 +71,8 @@ async function expectGreeting(setToken?: string): Promise<void> {
   expect(withHeaders.standardOutput).toMatch(/^cache-control: max-age=60\b/im);
 }
 
-test("every block of the section is run here", () => {
+test("every block of the sections is run here", () => {
+  expect(START).toMatch(/^git clone \S+\/halo\.git\ncd halo\nnpm ci\nnpm start +#.*$/);
   expect([DEPLOY === "", UNTESTED]).toEqual([false, []]);
 });
 
@@ -83,7 +85,7 @@ test("curl writes a value with a lifetime to `npm start`, and reads it", async (
 test("`npm run dev` serves the API and the console, and `wrangler deploy` takes the other token", async () => {
   const dev = inShell(`${DEVELOP} -- --port ${port} --inspector-port ${await freePort()}`);
   await dev.untilOutput(/Ready on/);
-  await expectGreeting(/`(source .*?)`/.exec(SECTION)?.[1] ?? "false");
+  await expectGreeting(/`(source .*?)`/.exec(SECTIONS)?.[1] ?? "false");
   const page = await fetch(`http://127.0.0.1:${port}/console`);
   expect([page.status, await page.text()]).toEqual([200, expect.stringContaining("console/app.js?v=")]);
   await dev.dispose();

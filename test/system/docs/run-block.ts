@@ -19,6 +19,7 @@ export async function runBlock(
       const pattern = imported.startsWith("{") ? imported.replaceAll(/\btype \w+,?/g, "") : `{ default: ${imported} }`;
       return `const ${pattern.replaceAll(" as ", ": ")} = importModule(${specifier});`;
     })
+    .replaceAll(/^export \{[^}]*\} from "[^"]+";/gm, "")
     .replace(/^export default /m, "return ")
     .replaceAll(/^export /gm, "");
   const importModule = (specifier: string) => {
