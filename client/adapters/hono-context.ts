@@ -61,7 +61,17 @@ export interface VariableWatcher {
   noteListing(): void;
 }
 
-/** Reports each later read of a variable, through `c.get` or `c.var`. */
+/** The parts of a request for which a validator can leave data. */
+const VALIDATED = ["json", "form", "query", "param", "header", "cookie"];
+const validatedName = (target: string) => `req.valid.${target}`;
+
+/** Returns a copy of the variables. The data of validators counts as variables, because it also passes from middleware to handler. */
+export function variablesOf(c: Context): Variables {
+  const validated = VALIDATED.map((target) => [validatedName(target), c.req.valid(target as never)]);
+  return { ...c.var, ...Object.fromEntries(validated.filter(([, data]) => data !== undefined)) };
+}
+
+/** Reports each later read of a variable, through `c.get`, `c.var` or `c.req.valid`. */
 export function watchVariables(c: Context, watcher: VariableWatcher): void {
   const prototype = Object.getPrototypeOf(c);
   const current = (): Variables => Reflect.get(prototype, "var", c);
@@ -85,6 +95,9 @@ export function watchVariables(c: Context, watcher: VariableWatcher): void {
     },
   };
   Object.defineProperties(c, { get: { value: get }, var: { get: () => new Proxy(current(), traps) } });
+  const validOwn: (target: string) => unknown = c.req.valid.bind(c.req) as never;
+  const valid = (target: string) => noted(validatedName(target), validOwn(target), validOwn(target));
+  Object.defineProperty(c.req, "valid", { value: valid, writable: true });
 }
 
 /**

@@ -3,6 +3,7 @@
 import { type Context, Hono as Hono5, type MiddlewareHandler } from "hono";
 import { stream as stream5 } from "hono/streaming";
 import { startTime, timing } from "hono/timing";
+import { validator } from "hono/validator";
 import { Hono as Hono4 } from "hono-4";
 import { stream as stream4 } from "hono-4/streaming";
 import { describe, expect, test, vi } from "vitest";
@@ -79,6 +80,30 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, stream }) => {
   }
 
   const withA = (...values: unknown[]) => values.map((a) => ({ variables: a === undefined ? {} : { a } }));
+
+  describe("the data of an earlier validator", () => {
+    const visitors = ["192.0.2.1", "192.0.2.2"].map((address) => ({ headers: { "CF-Connecting-IP": address } }));
+    const ofAddress = validator("header", (headers) => ({ address: headers["cf-connecting-ip"] }));
+    const read: Page = (c) => c.req.valid("header" as never).address;
+
+    test.for<[string, Page]>([
+      ["its handler", read],
+      ["a streamed body", late(read)],
+    ])("is an input of a page if %s reads it", async ([, page]) => {
+      const bodies = ["192.0.2.1", "192.0.2.2"];
+      expect(await site(page, {}, ofAddress).rounds(...visitors)).toEqual({ bodies, isCached: true });
+    });
+
+    test.for<[string, Page, Partial<CacheOptions>, MiddlewareHandler]>([
+      ["no code reads it", () => "page", {}, ofAddress],
+      ["it comes from the URL", (c) => c.req.valid("query" as never), {}, validator("query", () => "page")],
+      ["it is ignored", (c) => read(c) && "page", { ignoreVariables: ["req.valid.header"] }, ofAddress],
+    ])("leaves one copy for all visitors if %s", async ([, page, options, earlier]) => {
+      const { visit } = site(page, options, earlier);
+      await visit(visitors[0]);
+      expect(await visit(visitors[1])).toMatchObject({ body: "page", note: expect.stringContaining("; hit") });
+    });
+  });
 
   describe("variables", () => {
     test.for<[string, Page]>([
