@@ -7,7 +7,7 @@ const HOUR_MS = 3_600_000;
 export const OBJECT_CALLS_PER_SECOND = 1_000;
 /**
  * The share of a call for which the autopilot counts a key of a relay's batch. That is what a key in memory costs on workerd. If
- * keys cost more, the readers that relays refuse cause the growth.
+ * keys cost more, the readers that relays refuse cause the growth, but only from `refusingCallsPerSecondMin` on.
  */
 export const MERGED_KEY_CALLS = 0.01;
 
