@@ -144,6 +144,24 @@ describe("a scan", () => {
     expect(await halo.count()).toBe(26);
   });
 
+  test.for([
+    [{}, [null, "1000"]],
+    [{ values: text }, [null, null, null]],
+    [{ pageSize: 100 }, ["100", "100", "100"]],
+  ] as const)("with %j asks for pages of %j keys", async ([options, limits]) => {
+    const { halo, edge } = connect();
+    const keys = Array.from({ length: 250 }, (_, at) => `${1_000 + at}`);
+    await halo.setMany(
+      keys.map((key) => [key, "x"]),
+      text,
+    );
+    edge.seen.length = 0;
+    const found: string[] = [];
+    for await (const { key } of halo.scan(options)) found.push(key);
+    expect(found).toEqual(keys);
+    expect(edge.seen.map(({ path }) => new URL(path, URL_OF_TESTS).searchParams.get("limit"))).toEqual(limits);
+  });
+
   test("can stop and continue later from its cursor", async () => {
     const { halo } = connect();
     await halo.setMany(
