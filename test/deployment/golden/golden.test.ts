@@ -29,7 +29,7 @@ const SLOT_KEYS = ["a", "user:7", "{user:7}/cart", "{}a", "é 😀", "k".repeat(
 const SINCE_FORMAT_6 = [
   ...["purge", "delete", "touch"].flatMap((kind) => [`${kind} with barrier`, `${kind} with sparesKept`]),
   ...["put with hasExactTags", "tombstone of a spelling", "tombstone with sparesKept"],
-  ...["mutation record_pass", "retention kept", "retention retries"],
+  ...["mutation record_pass", "pass with spread", "retention kept", "retention retries"],
 ];
 
 /** A follower may lack the last entries. One of these two replicas is in every majority, so it has the whole log. */

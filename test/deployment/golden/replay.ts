@@ -62,6 +62,7 @@ export function replay(database: DatabaseDump) {
         for (const field of ["hasExactTags", "barrier", "sparesKept"])
           if (field in mutation) kinds.add(`${mutation.kind} with ${field}`);
         if (mutation.idempotency?.retention !== undefined) kinds.add(`retention ${mutation.idempotency.retention}`);
+        if (mutation.kind === "record_pass" && mutation.pace.spread !== undefined) kinds.add("pass with spread");
         if ("isEndUser" in mutation && mutation.isEndUser === true) kinds.add(`end user's ${mutation.kind}`);
       }
       store.apply(batch);
