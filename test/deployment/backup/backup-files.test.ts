@@ -281,7 +281,8 @@ test("settings need --env if .env.production selects an environment for Vite", a
 
 test("--force does not replace an export of KV data if --format is forgotten", async () => {
   await rm(file);
-  await cluster.halo.namespace("kv.sessions").set("key", "value");
+  // The command tells the format by the file's first 32 bytes, which end within a character of this key.
+  await cluster.halo.namespace("kv.sessions").set("ユーザーのセッション:1", "value");
   const args = ["--force", "-n", "sessions"];
   for (const _night of [1, 2]) expect((await exportTo(...args, "--format", "wrangler")).stdout).toContain("1 entry");
   expect(await exportTo(...args)).toMatchObject(refused(EXIT.conflict, "is an export of KV data"));
