@@ -359,6 +359,29 @@ describe("rate limits", () => {
     expect(limit(token(0, 50), token(0, 100), token(10, 100))).toHaveLength(1);
     expect(limit(token(0, 50), token(0, 100), token(49, 150))).toHaveLength(1);
   });
+
+  describe("of a token bucket with a refund", () => {
+    // The bucket gains a token every 1,200 ms.
+    const bucket = { algorithm: "token_bucket", limit: 5, windowMs: 6_000 };
+    const take = (cost: number, clockMs: number, resetMs: number) => changed(allowed(resetMs, cost), bucket, clockMs);
+    const refund = (tokens: number) => changed(allowed(18_376, 0), { ...bucket, refund: tokens }, 14_996);
+    const grants = [take(5, 14_776, 20_776), take(1, 15_369, 19_576), take(1, 15_419, 20_776)];
+
+    it("accept the refunded tokens, although the refund has moved the time of a full bucket back", () => {
+      expect(limit(...grants, refund(2))).toEqual([]);
+    });
+
+    it("refuse one token more than was refunded, whatever time its reply names", () => {
+      expect(limit(...grants, refund(1))).toHaveLength(1);
+      for (const resetMs of [15_976, 18_376, 19_576, 20_776, 21_976])
+        expect(limit(...grants, refund(2), take(1, 15_470, resetMs))).toHaveLength(1);
+    });
+
+    it("accept one token more once the bucket has gained it", () => {
+      expect(limit(...grants, refund(2), take(1, 15_976, 21_976))).toEqual([]);
+      expect(limit(...grants, refund(2), take(1, 15_975, 21_976))).toHaveLength(1);
+    });
+  });
 });
 
 // --- fills and purges ---

@@ -17,6 +17,15 @@ interface Allowed {
   readonly clockMs: number;
 }
 
+/**
+ * The time in which a token bucket regains a request's cost. It ends when the bucket is full again. The unit is a
+ * millisecond divided by the limit, in which a token takes exactly `windowMs`.
+ */
+interface RefillSpan extends Allowed {
+  readonly start: bigint;
+  readonly end: bigint;
+}
+
 export function checkRateLimit(name: string, operations: readonly CommandOperation[], report: Report): void {
   const limits = new Map<string, { readonly rule: LimitMutation; readonly allowed: Allowed[]; refunded: number }>();
   for (const { command, told, outcome, clockMs = 0 } of operations) {
@@ -50,20 +59,28 @@ function windowExcess(rule: LimitMutation, allowed: readonly Allowed[], refunded
 /**
  * A request was counted no later than its reply, and no earlier than a window before the bucket is full again. A repeated
  * reply has a later clock, which only loosens the check.
+ *
+ * The refill spans of two requests overlap only by refunded tokens. So the spans within any period cost at most what the
+ * bucket gains in it, plus the refunds. `resetMs` does not tell the order of the requests, because a refund moves it back.
  */
 function bucketExcess(rule: LimitMutation, allowed: readonly Allowed[], refunded: number): string | undefined {
   const { limit, windowMs } = rule;
   const early = allowed.find(({ resetMs, clockMs }) => resetMs > clockMs + windowMs);
   if (early !== undefined) return `a request was allowed at ${early.clockMs} that left less than an empty bucket`;
-  // Each request postpones the time at which the bucket is full by the time in which it gains the cost.
-  const inOrder = allowed.toSorted((one, other) => one.resetMs - other.resetMs || other.cost - one.cost);
-  for (const [at, first] of inOrder.entries()) {
+  const spans = allowed.toSorted((one, other) => one.resetMs - other.resetMs).map((one) => refillSpanOf(rule, one));
+  for (const { start } of spans) {
     let sum = 0;
-    for (const { cost, resetMs } of inOrder.slice(at + 1)) {
+    for (const { cost, end, resetMs } of spans.filter((span) => span.start >= start)) {
       sum += cost;
-      if (sum > ((resetMs - first.resetMs + 1) * limit) / windowMs + refunded)
-        return `${sum} were allowed while the time of a full bucket went from ${first.resetMs} to ${resetMs}`;
+      // Adds a millisecond, because `resetMs` is rounded up.
+      if (BigInt(sum - refunded) * BigInt(windowMs) > end - start + BigInt(limit))
+        return `${sum} were allowed of the tokens that the bucket gains from ${start / BigInt(limit)} to ${resetMs}`;
     }
   }
   return undefined;
+}
+
+function refillSpanOf({ limit, windowMs }: LimitMutation, request: Allowed): RefillSpan {
+  const end = BigInt(request.resetMs) * BigInt(limit);
+  return { ...request, start: end - BigInt(request.cost) * BigInt(windowMs), end };
 }
