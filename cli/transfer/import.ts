@@ -53,11 +53,6 @@ export interface ImportOptions {
 const COUNTS = ["entries", "stored", "skipped", "expired", "evictable"] as const;
 type Counts = Pick<ImportReply, (typeof COUNTS)[number]>;
 
-interface SegmentReply extends Counts {
-  /** Whether the cluster runs a release that always restores evictable values. Its reply lacks their count. */
-  readonly isEarlierRelease: boolean;
-}
-
 /** The most attempts to send the same segment. */
 const ATTEMPTS_MAX = 5;
 /** The base of the pause after a failed attempt, in milliseconds. The pause doubles with each further attempt. */
@@ -68,7 +63,6 @@ const EVICTABLE_LEFT_OUT =
   "evictable values are left out, because they may have been purged since the export: --include-evictable restores them too";
 const KEYS_REMEMBERED =
   "a restore undoes no idempotency key: to replay a later write, give it a new one (docs/operate/restore.md#replay-later-writes)";
-const EARLIER_RELEASE = "the cluster runs an earlier release, which always restores evictable values";
 
 /** What the check of a file has found. The counts cover only the selected home and keys. */
 interface Contents {
@@ -107,8 +101,7 @@ export async function importFrom(session: Session, file: string, options: Import
   }
   if (contents.hasMigration) out.note(MIGRATION_LEFT_OUT);
   const plan = { ...options, selected, route, total: entries, evict: evictRulesIn(exported) };
-  const { sum, keysByHome, isEarlierRelease } = await sendFile(session, input, plan);
-  if (isEarlierRelease) out.note(`${EARLIER_RELEASE}: if the file has any, repeat the purges since the export`);
+  const { sum, keysByHome } = await sendFile(session, input, plan);
   if (sum.evictable > 0) out.note(EVICTABLE_LEFT_OUT);
   if (sum.stored > 0) out.note(KEYS_REMEMBERED);
   const restored = restoredScope(contents);
@@ -186,7 +179,7 @@ async function sendFile(
   session: Session,
   input: Input,
   { mode, includeEvictable = false, skip = 0, selected, route, total, evict }: Plan,
-): Promise<{ sum: Counts; keysByHome: ReadonlyMap<Home | undefined, number>; isEarlierRelease: boolean }> {
+): Promise<{ sum: Counts; keysByHome: ReadonlyMap<Home | undefined, number> }> {
   const reader = new SegmentReader();
   const progress = new Progress(session.out, "entries");
   const sum = { entries: 0, stored: 0, skipped: 0, expired: 0, evictable: 0 };
@@ -194,7 +187,6 @@ async function sendFile(
   // All segments share one idempotency key, because the entry of a large value finds its parts by that key.
   const common = { mode, includeEvictable, progress, idempotencyKey: crypto.randomUUID() };
   let [segments, passed, resumeAt] = [0, 0, skip];
-  let isEarlierRelease = false;
   try {
     for await (const segment of reader.segments(input.read())) {
       if (!isOfSelectedHome(session, reader, segment)) continue;
@@ -207,7 +199,6 @@ async function sendFile(
         const counts = await oneSegment(session, { ...common, body: await body(), home, resumeAt });
         keysByHome.set(home, (keysByHome.get(home) ?? 0) + counts.stored + counts.skipped);
         for (const name of COUNTS) sum[name] += counts[name];
-        isEarlierRelease ||= counts.isEarlierRelease;
         if (entries > 0) resumeAt = segments;
       }
       passed += entries;
@@ -220,7 +211,7 @@ async function sendFile(
     progress.end();
   }
   // Checks for a fault again, because another program may have written into the file since the first check.
-  if (faultOf(reader) === undefined) return { sum, keysByHome, isEarlierRelease };
+  if (faultOf(reader) === undefined) return { sum, keysByHome };
   throw new CliError(EXIT.failed, `${input.file} changed during the import, which is incomplete: ${faultOf(reader)}`);
 }
 
@@ -291,13 +282,11 @@ interface Sending {
   readonly progress: Progress;
 }
 
-async function oneSegment(session: Session, sending: Sending): Promise<SegmentReply> {
+async function oneSegment(session: Session, sending: Sending): Promise<Counts> {
   const { resumeAt } = sending;
   for (let attempt = 1; ; attempt++) {
     const found = await sendSegment(session, sending);
     if (!(found instanceof Error)) return found;
-    if (sending.includeEvictable && found.slug === "malformed-query")
-      throw usageError(`${EARLIER_RELEASE}: remove --include-evictable`);
     const isTemporary = found.status === 503 || found instanceof HaloNetworkError;
     // Rethrows a permanent error of the first segment as it is. Status 507 is reported as an incomplete import instead,
     // because a part of the segment may have been stored before the space ran out.
@@ -318,7 +307,7 @@ async function oneSegment(session: Session, sending: Sending): Promise<SegmentRe
 async function sendSegment(
   session: Session,
   { body, mode, includeEvictable, idempotencyKey, home }: Sending,
-): Promise<SegmentReply | HaloError> {
+): Promise<Counts | HaloError> {
   const query = `mode=${mode}${includeEvictable ? "&include_evictable=true" : ""}`;
   let response: HaloResponse;
   try {
@@ -329,7 +318,5 @@ async function sendSegment(
   }
   const bytes = await readBytes(response.body);
   if (response.status !== 200) return errorOfReply(response, bytes);
-  const reply = { ...parseBody<object>(bytes) };
-  const counts = checked(importReplySchema, "/admin/v1/import", { evictable: 0, ...reply });
-  return { ...counts, isEarlierRelease: !("evictable" in reply) };
+  return checked(importReplySchema, "/admin/v1/import", parseBody<unknown>(bytes));
 }

@@ -204,26 +204,4 @@ describe("the CLI", () => {
     });
     expect([await keysOf(target), await target.halo.at("oc").get("page")]).toEqual([ALL, 1]);
   });
-
-  test("says that an earlier release restores evictable values anyway", async () => {
-    const [source, target] = [await filled([""]), deploy()];
-    await runCli(source, ["export", file]);
-    // An earlier release refuses the parameter, acts as if it were set, and has no count.
-    const fetch = async (url: string, init: RequestInit) => {
-      if (!url.includes("/import")) return target.deployment.fetch(url, init);
-      const earlier = `${url.replace("include_evictable", "unknown")}&include_evictable=true`;
-      const response = await target.deployment.fetch(earlier, init);
-      return response.ok ? Response.json({ ...Object(await response.json()), evictable: undefined }) : response;
-    };
-    const run = (...args: string[]) => runCli({ deployment: { fetch } }, ["import", file, ...args]);
-    expect(await run("--include-evictable")).toMatchObject({
-      status: EXIT.usage,
-      stderr: expect.stringMatching(/earlier release.*remove --include-evictable/),
-    });
-    expect(await run()).toMatchObject({
-      status: EXIT.ok,
-      stdout: "3 stored, 0 skipped, 0 expired\n",
-      stderr: expect.stringMatching(/earlier release.*repeat the purges/),
-    });
-  });
 });
