@@ -89,6 +89,7 @@ test("the console says that writes are refused, and which figures may include de
     usedBytes: 1_000,
     keptBytes: 990,
     budgetBytes: 1_000,
+    cure: "add room",
     refusing: { limit: "budget", isCertain: true },
   } as const;
   await stream(clusterView({ shards: [shardView(), shardView({ shard: 1, capacity, isUpperBound: true })] }));

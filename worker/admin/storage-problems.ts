@@ -16,7 +16,6 @@ const RAISE_QUOTA = "raise the namespace's quotaBytesPerShard in HALO_NAMESPACES
 const AWAIT_MOVES = "wait until the resize has moved this shard's data";
 const END_PINNED = "release or purge locks and rate limits, or wait until they expire";
 const REFUSED = "writes are being refused";
-const RUNBOOK = "see docs/operate/runbooks/limits.md#storage-is-full";
 
 export interface StorageProblem {
   readonly text: string;
@@ -112,7 +111,7 @@ function limitOf(
       return {
         shard,
         name: "the storage",
-        advice: moves.pending.some(({ from }) => from === shard) ? AWAIT_MOVES : (cure ?? RUNBOOK),
+        advice: moves.pending.some(({ from }) => from === shard) ? AWAIT_MOVES : cure,
       };
     case "quota":
       return {

@@ -20,7 +20,7 @@ function keptPartOf({ keptBytes, namespaces }: StorageUsage): number {
 /** Leaves out anonymous namespaces. Any visitor can fill their quotas, and could otherwise raise an alert. */
 function fullestQuotaOf({ namespaces }: StorageUsage): Capacity["fullestQuota"] {
   let fullestQuota: Capacity["fullestQuota"];
-  for (const { namespace, keptQuotaShare: keptShare = 0, isOfRecords } of namespaces) {
+  for (const { namespace, keptQuotaShare: keptShare, isOfRecords } of namespaces) {
     const isFuller = keptShare > (fullestQuota?.keptShare ?? 0);
     if (isFuller && !isAnonymousNamespace(namespace)) fullestQuota = { namespace, keptShare, isOfRecords };
   }

@@ -22,7 +22,7 @@ import { createProject } from "./init-project.ts";
 const homeIn = (region: Region) => [{ home: region, region }] as const;
 
 const MINUTE_MS = 60_000;
-const NEARLY_FULL = { usedBytes: 901, keptBytes: 901, budgetBytes: 1_000 };
+const NEARLY_FULL = { usedBytes: 901, keptBytes: 901, budgetBytes: 1_000, cure: "add room" };
 
 function findings(view: Partial<ClusterView> = {}, changed: Partial<ClusterFindings> = {}): ClusterFindings {
   const whole = clusterView(view);

@@ -38,7 +38,6 @@ test.each([
 
 test.each([
   ["fills 75 % of the storage", "add room", holding({ keptBytes: 750 })],
-  ["fills 99 % of the storage", "limits.md#storage-is-full", holding({ keptBytes: 999, cure: undefined })],
   ['75 % of the quota of "a"', "quotaBytesPerShard", holding({ fullestQuota: { namespace: "a", keptShare: 0.75 } })],
   ["the default namespace's quota", "quotaBytesPerShard", holding({ fullestQuota: { namespace: "", keptShare: 1 } })],
   ["85 % of the container's volume", "enlarge the volume", holding({ keptVolumeShare: 0.85 })],
@@ -123,7 +122,7 @@ test("`doctor` does not pass a cluster whose shards have reported nothing", () =
 
 test("a replica counts only the kept part of its rows towards the volume", () => {
   const shareOf = (keptBytes: number, bytes: number, volumeShare: number | undefined) => {
-    const namespaces = [{ namespace: "", keys: 1, bytes, quotaShare: 0 }];
+    const namespaces = [{ namespace: "", keys: 1, bytes, quotaShare: 0, keptQuotaShare: 0 }];
     return capacityOf({ ...FULL_CACHE, keptBytes, namespaces }, volumeShare).keptVolumeShare;
   };
   expect([shareOf(0, 800, 0.9), shareOf(400, 800, 0.9), shareOf(800, 800, 0.9)]).toEqual([0, 0.45, 0.9]);

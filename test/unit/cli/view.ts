@@ -44,7 +44,7 @@ export function shardView(changed: Partial<ShardView> = {}): ShardView {
     term: 3,
     keys: 2,
     bytes: 198,
-    capacity: { usedBytes: 198, keptBytes: 198, budgetBytes: 100_000 },
+    capacity: { usedBytes: 198, keptBytes: 198, budgetBytes: 100_000, cure: "add room" },
     ...changed,
     replicas,
   };

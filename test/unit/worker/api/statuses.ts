@@ -26,6 +26,8 @@ export function statusOf(
     epoch: 0,
     keys: 5,
     bytes: 700,
+    mayHaveDeadRows: false,
+    capacity: { usedBytes: 700, keptBytes: 700, budgetBytes: 100_000, cure: "add room" },
     logBytes: 900,
     dirtyKeys: 0,
     rowsOwed: 0,
