@@ -6,7 +6,8 @@ import type { LoadBalancer } from "../../../routing/balancing/load-balancer.ts";
 import type { Region } from "../../../routing/regions/region.ts";
 import { NO_NAMESPACES, ruleOf } from "../../../settings/namespace-settings.ts";
 import type { Settings } from "../../../settings/read.ts";
-import { type GroupMember, SHORT_QUEUE_MS } from "./group-member.ts";
+import { SHORT_QUEUE_MS } from "../limit/queue-lengths.ts";
+import type { GroupMember } from "./group-member.ts";
 import type { ShardGroup } from "./shard-group.ts";
 
 export interface BalancePolicies {

@@ -8,6 +8,7 @@
 // Invariant: an unlimited window holds no call back, and one refusal or one stall never causes a pause.
 
 import { InFlight } from "./in-flight.ts";
+import { HOT_KEY_QUEUE_MS_MAX, REPLICA_QUEUE_MS_MAX } from "./queue-lengths.ts";
 
 /**
  * A call is overdue after this time: four times the shortest timeout, and three times the longest round trip between
@@ -41,12 +42,8 @@ export interface WindowPolicy {
   readonly pauseMsMax: number;
 }
 
-/**
- * A hot key accepts a shorter queue, so it slows down before other keys. Its limit is above a garbage collector's
- * pauses.
- */
-export const HOT_KEY_WINDOW: WindowPolicy = { queueMsMax: 200, pauseMsMax: 10_000 };
-export const REPLICA_WINDOW: WindowPolicy = { queueMsMax: 500, pauseMsMax: 3_000 };
+export const HOT_KEY_WINDOW: WindowPolicy = { queueMsMax: HOT_KEY_QUEUE_MS_MAX, pauseMsMax: 10_000 };
+export const REPLICA_WINDOW: WindowPolicy = { queueMsMax: REPLICA_QUEUE_MS_MAX, pauseMsMax: 3_000 };
 
 export class Window {
   readonly #policy: WindowPolicy;
