@@ -2,7 +2,7 @@
 // through all four, and names each difference between them.
 
 import { describe, expect, test } from "vitest";
-import { RETRY_SECONDS } from "../../../client/responses/entry.ts";
+import { RETRY_SECONDS } from "../../../client/responses/lifetimes.ts";
 import { unpack } from "../../../durable/wire/codec.ts";
 import type { ObjectCall } from "../../support/platform/deployment.ts";
 import { WAIT_UNTIL_MS_MAX } from "../../support/platform/edge-isolate.ts";

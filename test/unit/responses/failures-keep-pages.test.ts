@@ -1,7 +1,7 @@
 // A failure that no stale window covers leaves the page for the next failure, and leaves the other variants alone.
 
 import { describe, expect, test } from "vitest";
-import { RETRY_SECONDS } from "../../../client/responses/entry.ts";
+import { RETRY_SECONDS } from "../../../client/responses/lifetimes.ts";
 import { INLINE_BYTES_MAX } from "../../../client/responses/record.ts";
 import { PROBLEM_CONTENT_TYPE, problem, problemBody } from "../../../common/http/problem.ts";
 import { later } from "../../support/fake-time.ts";

@@ -1,7 +1,7 @@
 // A failure of the origin never replaces a good page, and a soft purge leaves every variant its stale windows.
 
 import { describe, expect, test } from "vitest";
-import { RETRY_SECONDS } from "../../../client/responses/entry.ts";
+import { RETRY_SECONDS } from "../../../client/responses/lifetimes.ts";
 import { BODY_BYTES_MAX } from "../../../client/responses/rules/storing.ts";
 import { Site, stopDate } from "./site.ts";
 

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { httpCache } from "../../../client/adapters/http.ts";
-import { PASS_SECONDS } from "../../../client/responses/entry.ts";
+import { PASS_SECONDS } from "../../../client/responses/lifetimes.ts";
 import { FRESH, PAGE, Site, stopDate } from "./site.ts";
 
 stopDate();

@@ -1,7 +1,7 @@
 // Range is not part of the cache key, so the origin's answer to it must reach only the visitor who has sent it.
 
 import { describe, expect, test } from "vitest";
-import { PASS_SECONDS } from "../../../client/responses/entry.ts";
+import { PASS_SECONDS } from "../../../client/responses/lifetimes.ts";
 import { BODY_BYTES_MAX } from "../../../client/responses/rules/storing.ts";
 import { FRESH, Site, stopDate } from "./site.ts";
 

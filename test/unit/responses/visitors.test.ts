@@ -2,7 +2,7 @@
 
 import { describe, expect, test, vi } from "vitest";
 import type { FetchOptions } from "../../../client/adapters/http.ts";
-import { PASS_SECONDS } from "../../../client/responses/entry.ts";
+import { PASS_SECONDS } from "../../../client/responses/lifetimes.ts";
 import { acceptedCodings } from "../../../client/responses/rules/forwarding.ts";
 import { checksumsOf, differingNames, differsParameter } from "../../../client/responses/rules/miss-cause.ts";
 import { cacheUrl } from "../../../client/responses/rules/query.ts";
