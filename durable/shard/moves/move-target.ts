@@ -158,7 +158,7 @@ export class MoveTarget {
     const { admission, options, ports } = this.#deps;
     const placement = ports.ownership.view.topology.shards.find(({ shard }) => shard === options.shard);
     const isNewShard = placement?.createdIn === mutation.move;
-    const reason = admission.arrivalProblem(size, [...this.#reservations.values()], isNewShard);
+    const reason = admission.arrivals.problem(size, [...this.#reservations.values()], isNewShard);
     if (reason !== undefined) {
       // Asks for garbage collection. If dead rows hold the space, the next resize then finds it free.
       admission.requestCapacity();

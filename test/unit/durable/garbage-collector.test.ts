@@ -439,7 +439,7 @@ describe("eviction", () => {
     expect(keeping.store.usage.keys < held).toBe(isEvicted);
     expect(keeping.write(cached(key(500)))).toMatchObject(isEvicted ? { kind: "stored" } : { status: "full" });
     // A slot of another shard fits only if this shard can evict for it.
-    expect(keeping.admission.arrivalProblem({ bytes: 5_000, keptBytes: 5_000 }, []) === undefined).toBe(isEvicted);
+    expect(keeping.admission.arrivals.problem({ bytes: 5_000, keptBytes: 5_000 }, []) === undefined).toBe(isEvicted);
   });
 
   test("a new shard that is nearly full of values that must stay refuses no slot over cached values", () => {
@@ -447,7 +447,7 @@ describe("eviction", () => {
     keeping.apply(cached(storedKey("kv", "large"), { value: new Uint8Array(19_300) }));
     keeping.apply(cached("cached", { value: new Uint8Array(1_000) }));
     const takes = (keptBytes: number, isNewShard: boolean) =>
-      keeping.admission.arrivalProblem({ bytes: 5_000, keptBytes }, [], isNewShard) === undefined;
+      keeping.admission.arrivals.problem({ bytes: 5_000, keptBytes }, [], isNewShard) === undefined;
     expect([takes(100, true), takes(1_000, true), takes(100, false)]).toEqual([true, false, false]);
   });
 
@@ -455,7 +455,7 @@ describe("eviction", () => {
     const { admission } = new CollectedShard({ storageBytesMax: 16_000, namespaces: NO_NAMESPACES });
     const takes = (bytes: number, recordBytes: number, pinnedBytes: number, isNewShard = true) => {
       const namespaces = [{ namespace: "", bytes, recordBytes, pinnedBytes, sourceQuotaShare: 0 }];
-      return admission.arrivalProblem({ bytes, keptBytes: bytes, namespaces }, [], isNewShard) === undefined;
+      return admission.arrivals.problem({ bytes, keptBytes: bytes, namespaces }, [], isNewShard) === undefined;
     };
     expect([takes(17_000, 5_000, 0), takes(18_000, 5_000, 3_000)]).toEqual([true, true]);
     expect([takes(17_001, 5_000, 0), takes(18_001, 5_000, 3_000), takes(16_001, 0, 0)]).not.toContain(true);
