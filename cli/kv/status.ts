@@ -39,8 +39,9 @@ export interface Report {
 }
 
 /**
- * The last step for a service binding. A backfill from an old checkout would otherwise still reach the stale namespace.
- * The advice is conditional, because the binding no longer names its KV binding in phase 4.
+ * The last step of a migration for an application that reaches Halo through a service binding. While Halo's Worker binds
+ * the old KV namespace, a backfill from an old checkout could still copy its stale values. The advice begins with "if",
+ * because in phase 4 the service binding no longer names that KV binding, so this command cannot look for it.
  */
 const LAST_STEP_OF_SERVICE =
   "if Halo's Worker still binds the old KV namespace, remove that binding once no code and no service binding uses it, and deploy that Worker; otherwise nothing is left to do";

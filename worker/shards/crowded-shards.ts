@@ -4,7 +4,10 @@ import type { ConsistencyLevel } from "../../common/keys/consistency-level.ts";
 import { hash32 } from "../../routing/hash.ts";
 import { RELAYS, RELAYS_MAX } from "./relay-protocol.ts";
 
-/** How long a mark counts. It spans the pause between two calls of an isolate whose near cache serves most reads. */
+/**
+ * How long an isolate sends a shard's reads to relays after a reply has marked that shard as crowded. An isolate whose near
+ * cache serves most reads calls rarely, and must still know the mark at its next call.
+ */
 export const CROWDED_MS = 15_000;
 /** The shortest time between two stores of an isolate's marks in its data centre. */
 export const SHARE_INTERVAL_MS = 5_000;

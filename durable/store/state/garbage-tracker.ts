@@ -102,8 +102,9 @@ export class GarbageTracker {
       ...(deletedMs !== undefined && { point: { index, atMs: clockMs, sinceMs: collection.sinceMs } }),
     };
     this.#noteGarbage(remains.sinceMs);
-    // Dates the leftovers no earlier than the previous collection. That one has started the grace time of every row that
-    // was dead by then, so this one could remove those rows.
+    // Leftovers are dead rows and purges that must wait for a grace time or a fill lease, so they still count as garbage.
+    // They are no older than the previous collection: it has started the grace time of every row that was dead by then,
+    // so this collection has been able to remove those rows.
     if (remains.hasLeftovers) this.#noteGarbage(Math.max(collection.sinceMs, collectedMs));
     // A stored result may contain an entry that was removed during the result's retention. Its queue names
     // its namespace for up to one step longer.

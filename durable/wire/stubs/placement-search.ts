@@ -146,7 +146,10 @@ async function locate<T extends ProbeTarget>(
   });
 }
 
-/** Measures each pair of data centres once, for all shards. A call within a data centre counts as free. */
+/**
+ * Measures the round trips between at most PAIRS_MAX pairs of data centres, with ROUND_TRIP_SAMPLES calls for each. All
+ * shards share the results. A call within a data centre counts as free.
+ */
 async function measureRoundTrips(ports: PlacementSearchPorts, objects: readonly LocatedObject[]): Promise<RoundTripMs> {
   // Picks the last object of each data centre, which is a candidate if there is one. A running voter's load would
   // distort the times.
