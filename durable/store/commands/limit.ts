@@ -18,7 +18,8 @@
 // Under load, the leader reserves an allowance for the next second in the log, and grants requests from it without
 // further log entries. A later entry settles the allowance: it lists what was taken, and releases the rest. If the
 // leader fails before that, the whole allowance counts as taken, at the latest possible time. So after a failover, a
-// request may be refused early, but the limit is never exceeded.
+// request may be refused early, but the limit is not exceeded. The exception is a token bucket's refund before that time,
+// which can also return the tokens that would arrive until then. A cure would change what stored log entries do.
 
 import { limitKey } from "../../../common/keys/keyspace.ts";
 import { LIMIT_MAX, LIMIT_WINDOW_MS_MAX } from "../../../common/keys/limits.ts";
