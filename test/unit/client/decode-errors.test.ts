@@ -1,8 +1,9 @@
-// No way of logging a HaloDecodeError shows the value, whichever codec and call have failed.
+// No way of logging a HaloDecodeError shows the value, whichever codec and call have failed. A HaloBatchError
+// does not show the values of the operations that have succeeded either.
 
 import { format, inspect } from "node:util";
 import { describe, expect, test } from "vitest";
-import { type Codec, type Halo, HaloDecodeError, json, op, text } from "../../../client/index.ts";
+import { type Codec, type Halo, HaloBatchError, HaloDecodeError, json, op, text } from "../../../client/index.ts";
 import { createTestHalo } from "../../../testing/index.ts";
 
 const SECRET = "s3cr3t";
@@ -54,6 +55,20 @@ describe.for<[string, Codec<unknown>, string]>([
     expect(new TextDecoder().decode(decodeError.bytes)).toBe(SECRET);
     expect(decodeError.cause).toMatchObject({ name, message: expect.stringContaining("error.bytes") });
   });
+});
+
+test("a HaloBatchError has the results of all operations, and no log shows them", async () => {
+  const halo = createTestHalo();
+  await halo.set("good", SECRET);
+  await halo.set("bad", "no JSON", text);
+  const error = (await halo.batch([op.get("good"), op.get("bad")]).catch((thrown) => thrown)) as HaloBatchError;
+  expect(error).toBeInstanceOf(HaloBatchError);
+  expect(logsOf(error).join()).not.toMatch(SHOWN);
+  expect(inspect(error)).toContain("1 of 2 operations failed");
+  const { slug, cause, results } = error;
+  expect(slug).toBe("undecodable");
+  expect(results).toMatchObject([{ ok: true }, { ok: false, error: cause }]);
+  expect(JSON.stringify(results)).toContain(SECRET);
 });
 
 test("the error advises another codec only if the value has another content type", async () => {
