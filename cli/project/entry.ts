@@ -107,6 +107,13 @@ function scheduledIn(code: string): Entry["scheduled"] {
   ];
   const body = code.replaceAll(new RegExp(named, "g"), "");
   const has = (pattern: string) => new RegExp(pattern).test(body);
+  // Checks the import, because other frameworks have a `createHandler` too.
+  const isImported = has(String.raw`\bimport\b[^;"']*\bcreateHandler\b[^;"']*${FROM_PACKAGE}`);
+  const wholeHandlers = [
+    String.raw`createHandler\(`,
+    ...matches(created).map(([, name]) => String.raw`${name}\s*(?:;|\n|$)`),
+  ];
+  if (isImported && wholeHandlers.some((whole) => has(String.raw`\bexport\s+default\s+${whole}`))) return "halo";
   if (handlers.some((name) => has(String.raw`\bscheduled\s*:\s*${name}\s*[,}]`))) return "halo";
   if (handlers.includes("scheduled") && has(String.raw`[{,]\s*scheduled\s*[,}]`)) return "halo";
   // The pattern excludes `scheduled(…) {`, which declares the user's own method and is not a call.

@@ -274,6 +274,19 @@ migrations = [{ tag = "v1", new_sqlite_classes = ["HaloReplica", "HaloDirectory"
     expect((await verdicts(SHAPE))["health check"]).toBe("warn: index.ts has no `scheduled` handler");
   });
 
+  test.for([
+    ["pass", "halo-cache/worker", "export default createHandler();"],
+    ["pass", "halo-cache/worker", 'export default createHandler({\n  basePath: "/cache",\n});'],
+    ["pass", "halo-cache/worker", "const http = createHandler();\nexport default http;"],
+    ["warn", "halo-cache/worker", "const http = createHandler();\nexport default { fetch: http.fetch };"],
+    ["warn", "halo-cache/worker", "const http = createHandler();\nexport default http2;"],
+    ["warn", "another-framework", "export default createHandler();"],
+  ])("gives the health check a %s with createHandler of %s in %j", async ([verdict, module, code]) => {
+    const head = `${ENTRY.replace("default, ", "")}\nimport { createHandler } from "${module}";\n`;
+    await writeFile(path.join(directory, "index.ts"), head + code);
+    expect((await verdicts(SHAPE))["health check"]).toMatch(new RegExp(`^${verdict}: `));
+  });
+
   test("fails with the line to add if the entry or the configuration lacks the classes, or the date is too old", async () => {
     await writeFile(path.join(directory, "index.ts"), "export default {};");
     await writeFile(file, 'name = "app"\nmain = "index.ts"\ncompatibility_date = "2025-01-01"\n');
