@@ -15,6 +15,12 @@ export function scopeText({ namespace, prefix }: KeyScope): string {
   return `${prefix === undefined ? "" : `the prefix ${printableJson(prefix)} of `}${namespaceText(namespace)}`;
 }
 
+/** Warns of an export without keys. It is no error, because a misspelt namespace looks like an empty one. */
+export function emptyExportWarning(scope: KeyScope): string {
+  const advice = "if you expected keys, check the cluster, and the spelling of --namespace and --prefix";
+  return `warning: found no key in ${scopeText(scope)}, so the export is empty: ${advice}`;
+}
+
 /** Returns the end of a result, such as " in the namespace shop". It is empty if no namespace was selected. */
 export function inScope(scope: KeyScope): string {
   return scope.namespace === undefined ? "" : ` in ${scopeText(scope)}`;

@@ -8,7 +8,7 @@ import { DEFAULT_NAMESPACE } from "../../common/keys/keyspace.ts";
 import { CliError, EXIT, unlessAborted, usageError } from "../exit.ts";
 import { isStream, outputName, reportOutput, writeOutput } from "../files/output.ts";
 import { linkTargetOf, type Write } from "../files/partial-file.ts";
-import { scopeText } from "../scope.ts";
+import { emptyExportWarning, scopeText } from "../scope.ts";
 import type { Session } from "../session.ts";
 import type { KeyScope } from "../shared/key-scope.ts";
 import {
@@ -59,6 +59,7 @@ export async function exportTo(session: Session, file: string, options: ExportOp
     });
   const written = `${plural(entries, "entry", "entries")}${of} in ${printable(outputName(file))}`;
   out.line(`${written}, from ${scopeText(scope)}, complete and verified`);
+  if (entries === 0) out.note(emptyExportWarning(scope));
 }
 
 async function toStream(session: Session, file: string, { scope, resume }: FileOptions): Promise<ExportState> {

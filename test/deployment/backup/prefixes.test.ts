@@ -73,6 +73,16 @@ describe("an export", () => {
     expect(result).toMatchObject({ namespace: "shop", prefix: "acme:", entries: 150 });
   });
 
+  test.for(["halo", "wrangler"])("in the format %s warns only if it finds no key, and succeeds", async (format) => {
+    await write(cluster.halo.namespace("kv.shop"), ["k"], "v");
+    expect(await exportTo("-n", "shop", "--format", format)).toMatchObject({ status: EXIT.ok, stderr: "" });
+    await rm(file);
+    expect(await exportTo("-n", "shpo", "--format", format)).toMatchObject({
+      status: EXIT.ok,
+      stderr: expect.stringMatching(/^warning: found no key in the namespace (kv\.)?shpo, so the export is empty/),
+    });
+  });
+
   test("covers the default namespace without -n", async () => {
     expect((await exportTo("--prefix", "acme:")).stdout).toContain('the prefix "acme:" of the default namespace');
     expect(await keysInFile()).toEqual(["acme:default"]);
