@@ -23,8 +23,8 @@ const FROZEN = {
     "3d593b8852c5be6e28b9ed1c0d6200b91d236e3eac394685ce1b39ed1c13e6dd",
   "test/deployment/golden/format-5.json.br": "fcef9ee2124aaf2a6a5d0809983d07918f641d7c1887dd353d1f9ae5dc36ae65",
   "test/deployment/golden/format-5.measured.json": "2f9bb24de4d8759db7d2d1a8c37d0a801067ba6e0a295b293858fc9a7e187633",
-  "test/deployment/golden/format-6.json.br": "4211d817d367bde773c5864dacc6fa59f7d9dc08ad68096d610669f22c69eb7b",
-  "test/deployment/golden/format-6.measured.json": "783e09573a7f7e6fd50004e8f6f26ac9edb57910b1d6750217ef0c8f79c059bb",
+  "test/deployment/golden/format-6.json.br": "21531b3a16491ea58487460153505bdfab42f7ba5b0b26cd1a0ad7e209ad6a4d",
+  "test/deployment/golden/format-6.measured.json": "ed706956607231b121bf7ffbf70a465bb523124ce1af80b037cbfb970eeb0e83",
 };
 
 test.each(Object.entries(FROZEN))("%s is frozen", (file, hash) => {
