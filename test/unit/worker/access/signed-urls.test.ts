@@ -6,6 +6,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { signUrl, type UrlToSign } from "../../../../client/signing.ts";
 import { RESPONSE_PREFIX } from "../../../../common/http/response-keys.ts";
 import { SIGNED_URL_SECONDS_MAX } from "../../../../common/http/signed-url.ts";
+import { answerBinding } from "../../../../worker/entrypoint.ts";
 import { targetIn } from "../../../../worker/http/key-target.ts";
 import { scaled } from "../../../support/effort.ts";
 import { problemOf, setUp } from "../fake-edge.ts";
@@ -37,6 +38,15 @@ const sign = (rest: Partial<UrlToSign> = {}) =>
 // Sets the signer's clock. The edge has its own.
 beforeEach(() => void vi.setSystemTime(NOW_S * 1_000));
 afterEach(() => void vi.useRealTimers());
+
+test("an upload with a signed URL keeps its bytes if a Worker passes it on through a binding", async () => {
+  const { app, port } = edge();
+  const body = new Uint8Array([1, 2, 3]);
+  const { pathname, search } = new URL(await sign({ method: "PUT" }));
+  const { status } = await answerBinding(app.fetch, { method: "PUT", path: pathname + search, headers: {}, body });
+  expect(status).toBeLessThan(300);
+  expect(port.calls[0]?.request).toMatchObject({ mutation: { value: body } });
+});
 
 describe("signUrl", () => {
   test.for<[string, object]>([
