@@ -76,10 +76,10 @@ function addReplica(
   set.add("halo_replica_topology_epoch", labels, status.epoch);
   set.add("halo_replica_keys", labels, status.keys);
   set.add("halo_replica_store_bytes", labels, status.bytes);
-  set.add("halo_replica_kept_bytes", labels, capacity.keptBytes);
-  set.add("halo_replica_budget_bytes", labels, capacity.budgetBytes);
-  set.add("halo_replica_kept_quota_ratio", labels, capacity.fullestQuota?.keptShare ?? 0);
-  set.add("halo_replica_kept_volume_ratio", labels, capacity.keptVolumeShare ?? 0);
+  set.add("halo_replica_kept_bytes", labels, capacity?.keptBytes);
+  set.add("halo_replica_budget_bytes", labels, capacity?.budgetBytes);
+  set.add("halo_replica_kept_quota_ratio", labels, capacity && (capacity.fullestQuota?.keptShare ?? 0));
+  set.add("halo_replica_kept_volume_ratio", labels, capacity && (capacity.keptVolumeShare ?? 0));
   set.add("halo_replica_database_bytes", labels, status.storedBytes);
   set.add("halo_replica_log_bytes", labels, status.logBytes);
   set.add("halo_replica_dirty_keys", labels, status.dirtyKeys);

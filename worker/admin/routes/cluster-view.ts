@@ -81,8 +81,8 @@ export async function readTopology({ admin, topology, timers }: EdgeDeps): Promi
   return document === undefined || document.epoch < epoch ? topology.view : new TopologyView(document);
 }
 
-/** The field of that name in the views, which leave it out if the figures are exact. */
-export function isUpperBound({ mayHaveDeadRows }: ReplicaStatus): true | undefined {
+/** The field of that name in the views. The figures of an earlier release may always include dead rows. */
+export function isUpperBound({ mayHaveDeadRows = true }: ReplicaStatus): true | undefined {
   return mayHaveDeadRows || undefined;
 }
 

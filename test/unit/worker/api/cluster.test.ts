@@ -34,6 +34,27 @@ function edge(readHealth?: Parameters<typeof setUp>[1], variables: Record<string
   return { ...world, view };
 }
 
+describe("while replicas of an earlier format answer during an upgrade", () => {
+  function upgrading(...lacking: readonly string[]) {
+    const world = edge();
+    const absent = Object.fromEntries(lacking.map((name) => [name, undefined]));
+    world.port.onStatus = (address) => statusOf(address, absent);
+    return world;
+  }
+
+  test("the metrics leave out the capacity that format 4 does not report", async () => {
+    const reply = await upgrading("capacity", "mayHaveDeadRows").call("GET", "/metrics");
+    const text = await reply.text();
+    expect(reply.status).toBe(200);
+    expect([text.includes("halo_replica_keys{"), text.includes("halo_replica_kept_bytes{")]).toEqual([true, false]);
+  });
+
+  test("the view does not call their figures exact", async () => {
+    const { shards } = await upgrading("capacity", "mayHaveDeadRows").view();
+    expect(shards[0]?.isUpperBound).toBe(true);
+  });
+});
+
 describe("GET /admin/v1/cluster", () => {
   test("says of every replica what it says of itself, and how far it is behind its leader", async () => {
     const { port, view, clock } = edge();
