@@ -44,6 +44,23 @@ test("setMany, setItems and deleteMany of 1,000 values each take one request, an
   expect([edge.requests, await edge.direct.count()]).toEqual([[BATCH], KEYS.length]);
 });
 
+describe("hasMany while the shard of one key is down", () => {
+  const NOT_RETRIED = { ...DOWN, retryable: false };
+
+  test("finds the other keys, as `has` does, and reports the outage", async () => {
+    const { edge, keyv, onError } = await setUp();
+    edge.itemFailures.set("b", [NOT_RETRIED]);
+    expect(await keyv.hasMany(KEYS)).toEqual([true, false, true]);
+    expect(onError.mock.calls).toEqual([[expect.objectContaining({ slug: "unavailable" })]]);
+  });
+
+  test("still rejects with the caller's own error", async () => {
+    const { edge, keyv } = await setUp();
+    edge.itemFailures.set("a", [NOT_RETRIED]).set("b", [{ status: 403, problem: "forbidden" }]);
+    await expect(keyv.hasMany(KEYS)).rejects.toMatchObject({ slug: "forbidden" });
+  });
+});
+
 test("only a value with more bytes than a batch takes is sent by itself, and it is evictable too", async () => {
   const { edge, keyv } = await setUp();
   const values = ["x".repeat(VALUE_BYTES_MAX), "é".repeat(VALUE_BYTES_MAX / 2 + 1), "x".repeat(VALUE_BYTES_MAX)];
