@@ -79,6 +79,16 @@ test.for(["strong", "bounded=60000"])("hasMany moves no values at %s, and a late
   }),
 );
 
+test("the near cache answers a repeated hasMany, although it has no values", () =>
+  withCluster({ ...ONE_SHARD, HALO_DEFAULT_CONSISTENCY: "bounded=60000" }, async (cluster) => {
+    const [keys, keyv] = [keysOf(2), new KeyvHalo(cluster.halo)];
+    await store(cluster.halo, keys, 10);
+    await pause(cluster, 10_000);
+    const hasAll = async () => expect(await keyv.hasMany(keys)).toEqual([true, true]);
+    await hasAll();
+    expect((await trafficOf(cluster, hasAll)).calls).toBe(0);
+  }));
+
 test("hasMany makes the calls of getMany", () =>
   withCluster({ HALO_SHARDS: "2", HALO_STANDBY: "off" }, async (cluster) => {
     const [keys, keyv] = [keysOf(200), new KeyvHalo(cluster.halo)];
