@@ -84,7 +84,7 @@ describe.for([HONO_4, HONO_5])("Hono $version", ({ Hono, stream }) => {
   describe("the data of an earlier validator", () => {
     const visitors = ["192.0.2.1", "192.0.2.2"].map((address) => ({ headers: { "CF-Connecting-IP": address } }));
     const ofAddress = validator("header", (headers) => ({ address: headers["cf-connecting-ip"] }));
-    const read: Page = (c) => c.req.valid("header" as never).address;
+    const read: Page = (c) => Object(c.req.valid("header" as never)).address;
 
     test.for<[string, Page]>([
       ["its handler", read],
