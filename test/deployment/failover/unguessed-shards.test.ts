@@ -74,3 +74,15 @@ test.for([0, 2_500])("a start calls no further shard if the Directory takes %i m
     expect([...deployment.objects.keys()].filter((name) => FURTHER.test(name))).toEqual([]);
   }),
 );
+
+test("a search takes the answer that the Directory gives while the further shards are asked", () =>
+  withCluster({ HALO_SHARDS: "1-3", HALO_HOME: "weur,enam" }, async ({ deployment, halo, time }) => {
+    await halo.at("enam").set("k", 1);
+    deployment.endEdges();
+    deployment.onCall = ({ to, method }) =>
+      to.endsWith(":directory") ? time.pass(6_500) : method === "storedTopology" && FAULTS.hang();
+    const startedMs = time.nowMs;
+    const client = deployment.client({ attemptMs: 20_000, deadlineMs: 20_000, retry: { attemptsMax: 1 } });
+    expect(await client.at("enam").get("k")).toBe(1);
+    expect(time.nowMs - startedMs).toBeLessThan(8_000);
+  }));
