@@ -56,8 +56,8 @@ export interface Job extends Steps {
   readonly shards?: number;
 }
 
-/** How often a round makes a short call. Those of the plain object would otherwise be lost in the noise. */
-const [TIMES, PLAIN_TIMES] = [10, 100];
+/** How often a round makes a short call. Fewer would be lost in the noise, and in the cost of the request around them. */
+const TIMES = 100;
 const PAGE = "https://shop.example.com/tents";
 
 const keysOf = (count: number, from = 0) => Array.from({ length: count }, (_, at) => `product:${from + at}`);
@@ -74,11 +74,11 @@ const has = async (count: number, found: Promise<readonly unknown[]>) =>
 const lengthOf = async (stream: unknown) => (await new Response(stream as Blob).arrayBuffer()).byteLength;
 
 /** Calls `call` for several keys, one after the other. */
-function inTurn(call: (stores: Stores, key: string, value: string) => Promise<unknown>, times = TIMES): Steps {
+function inTurn(call: (stores: Stores, key: string, value: string) => Promise<unknown>): Steps {
   const run: Step = async (stores, size, round) => {
-    for (const key of keysOf(times)) check(Boolean(await call(stores, key, textOf(size, round))));
+    for (const key of keysOf(TIMES)) check(Boolean(await call(stores, key, textOf(size, round))));
   };
-  return { run, times };
+  return { run, times: TIMES };
 }
 
 const fill =
@@ -96,9 +96,9 @@ const plainRead = (length?: number): Steps => ({
   run: ({ plain }, count) => has(count, plain.read(keysOf(count))),
 });
 const PLAIN_LIST: Steps = { ...plainRead(), run: ({ plain }, count) => has(count, plain.list()) };
-const PLAIN_SET = inTurn(({ plain }, key, value) => plain.write([[key, value]]).then(() => true), PLAIN_TIMES);
+const PLAIN_SET = inTurn(({ plain }, key, value) => plain.write([[key, value]]).then(() => true));
 const PLAIN_GET = {
-  ...inTurn(async ({ plain }, key) => (await plain.read([key]))[0], PLAIN_TIMES),
+  ...inTurn(async ({ plain }, key) => (await plain.read([key]))[0]),
   seed: PLAIN_SET.run,
 };
 
