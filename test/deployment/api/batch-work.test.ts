@@ -23,10 +23,12 @@ async function queriesAfter(writes: number, bytes: number): Promise<number> {
   let queries = 0;
   await withCluster(ONE_SHARD, async (cluster) => {
     const { deployment, halo } = cluster;
-    await store(halo, keysOf(500), bytes);
+    await store(halo, keysOf(5_000), bytes);
     // After a checkpoint and a hibernation, the values are only in storage.
     for (let at = 0; at < 5; at++) await store(halo, [`filler ${at}`], 1_000_000);
     await pause(cluster, 60_000);
+    // Wakes the replicas, so that the control does not count the queries of their start.
+    await halo.get("other");
     for (let left = writes; left > 0; left--) await halo.set("other", left).then(() => pause(cluster, 400));
     for (const { disk } of deployment.objects.values())
       disk.onStatement = (query) => {
