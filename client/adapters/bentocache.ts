@@ -3,7 +3,7 @@
 import { type Halo, text } from "../index.ts";
 import { known } from "../options/known.ts";
 import { CHECKED_BY_CALLER, STRING } from "../options/option-types.ts";
-import { KeyValueStore } from "./key-value-store.ts";
+import { getAndDeleteIn, KeyValueStore } from "./key-value-store.ts";
 import { lifetimeOf } from "./lifetime.ts";
 import { reportingFailure, requireClient } from "./roles.ts";
 
@@ -96,7 +96,7 @@ export class HaloDriver {
 
   /** Removes the value and returns it. Rejects with a `HaloError` if Halo is unavailable. */
   async pull(key: string): Promise<string | undefined> {
-    return await reportingFailure(this.#halo, this.#store.getAndDelete(`${this.#prefix}${key}`, text));
+    return await reportingFailure(this.#halo, getAndDeleteIn(this.#halo, `${this.#prefix}${key}`));
   }
 
   /**

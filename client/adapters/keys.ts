@@ -5,6 +5,8 @@
 //
 // The head is a prefix of the string, so scans and purges by prefix still find the key.
 
+import { utf8 } from "../wire/codec.ts";
+
 const KEY_BYTES_MAX = 1_024;
 /** The maximum length of a head in UTF-16 units. Even at three bytes for each unit, the key has space for the hash. */
 const HEAD_CHARS_MAX = 300;
@@ -20,7 +22,7 @@ export function isHashed(key: string): boolean {
 
 /** Returns the key under which `name` is stored. Different names get different keys. */
 export async function keyOf(name: string): Promise<string> {
-  const fits = !INVALID.test(name) && !isHashed(name) && new TextEncoder().encode(name).length <= KEY_BYTES_MAX;
+  const fits = !INVALID.test(name) && !isHashed(name) && utf8(name).length <= KEY_BYTES_MAX;
   return fits ? name : await hashedKey(`${headOf(name)}…`, name);
 }
 
@@ -36,6 +38,6 @@ export function headOf(name: string): string {
 export async function hashedKey(prefix: string, name: string): Promise<string> {
   // Hashes the name as JSON, which escapes lone surrogates. UTF-8 would replace them all by U+FFFD, and different names
   // would collide.
-  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(JSON.stringify(name)));
+  const digest = await crypto.subtle.digest("SHA-256", utf8(JSON.stringify(name)));
   return prefix + Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

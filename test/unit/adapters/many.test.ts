@@ -5,7 +5,7 @@ import { Keyv as Keyv6 } from "keyv-6";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { KeyvHalo } from "../../../client/adapters/keyv.ts";
 import unstorage from "../../../client/adapters/unstorage.ts";
-import { type ClientOptions, HaloFullError } from "../../../client/index.ts";
+import { type ClientOptions, type Halo, HaloFullError } from "../../../client/index.ts";
 import { CACHE_VALUE_BYTES_MAX, VALUE_BYTES_MAX } from "../../../common/keys/limits.ts";
 import { pass, timed } from "../../support/fake-time.ts";
 import { clientOf } from "../client/connect.ts";
@@ -44,21 +44,43 @@ test("setMany, setItems and deleteMany of 1,000 values each take one request, an
   expect([edge.requests, await edge.direct.count()]).toEqual([[BATCH], KEYS.length]);
 });
 
-describe("hasMany while the shard of one key is down", () => {
+describe.each([
+  ["hasMany", (halo: Halo) => new KeyvHalo(halo).hasMany(KEYS), [true, false, true]],
+  ["getMany", (halo: Halo) => new KeyvHalo(halo).getMany(KEYS), ["old", undefined, "old"]],
+  [
+    "getItems",
+    (halo: Halo) => unstorage({ halo, cache: true }).getItems(entriesOf("")),
+    entriesOf("old").with(1, { key: "b", value: null }),
+  ],
+])("%s while the shard of one key is down", (_, read, expected) => {
   const NOT_RETRIED = { ...DOWN, retryable: false };
 
-  test("finds the other keys, as `has` does, and reports the outage", async () => {
-    const { edge, keyv, onError } = await setUp();
+  test("finds the other keys, as single reads do, and reports the outage", async () => {
+    const { edge, halo, onError } = await setUp();
     edge.itemFailures.set("b", [NOT_RETRIED]);
-    expect(await keyv.hasMany(KEYS)).toEqual([true, false, true]);
+    expect(await read(halo)).toEqual(expected);
     expect(onError.mock.calls).toEqual([[expect.objectContaining({ slug: "unavailable" })]]);
   });
 
   test("still rejects with the caller's own error", async () => {
-    const { edge, keyv } = await setUp();
+    const { edge, halo } = await setUp();
     edge.itemFailures.set("a", [NOT_RETRIED]).set("b", [{ status: 403, problem: "forbidden" }]);
-    await expect(keyv.hasMany(KEYS)).rejects.toMatchObject({ slug: "forbidden" });
+    await expect(read(halo)).rejects.toMatchObject({ slug: "forbidden" });
   });
+
+  test("rejects in a store, which may not call that key absent", async () => {
+    const { edge, halo } = await setUp(THROWS);
+    edge.itemFailures.set("b", [NOT_RETRIED]);
+    await expect(read(halo)).rejects.toMatchObject({ slug: "unavailable" });
+  });
+});
+
+test("getMany finds the other keys if the single read of a large value meets an outage", async () => {
+  const { edge, keyv, onError } = await setUp();
+  edge.itemFailures.set("b", [{ status: 413, problem: "value-too-large" }]);
+  // The batch is answered, and the request after it fails.
+  edge.failNext(undefined, { status: 503, slug: "unavailable" });
+  expect([await keyv.getMany(KEYS), onError.mock.calls.length]).toEqual([["old", undefined, "old"], 1]);
 });
 
 test("only a value with more bytes than a batch takes is sent by itself, and it is evictable too", async () => {
