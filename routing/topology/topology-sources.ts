@@ -11,7 +11,7 @@ import { type StandbyRegion, standbyOf } from "./standby.ts";
 import { generationIn, nextShardNumber, type Topology } from "./topology.ts";
 import type { ReplicaView, TopologyView } from "./topology-view.ts";
 
-/** Maximum number of objects that one search asks. That covers about six shards. */
+/** Maximum number of objects of known shards that one search asks. That covers about six shards. */
 const TOPOLOGY_SOURCES_MAX = 32;
 
 /** The replicas of a shard that a search asks even if `known` lists fewer. They include a majority of any group. */
