@@ -83,6 +83,14 @@ test("getMany finds the other keys if the single read of a large value meets an 
   expect([await keyv.getMany(KEYS), onError.mock.calls.length]).toEqual([["old", undefined, "old"], 1]);
 });
 
+test("deleteMany does not hide an unknown outcome behind a later refusal", async () => {
+  const { edge, keyv } = await setUp({ deadlineMs: 1_000 });
+  vi.useFakeTimers();
+  const always = (failure: typeof DOWN) => Array.from({ length: 100 }, () => failure);
+  edge.itemFailures.set("a", always({ status: 504, problem: "unknown-outcome" })).set("b", always(DOWN));
+  expect((await timed(keyv.deleteMany(KEYS))).result).toMatchObject({ slug: "unknown-outcome" });
+});
+
 test("only a value with more bytes than a batch takes is sent by itself, and it is evictable too", async () => {
   const { edge, keyv } = await setUp();
   const values = ["x".repeat(VALUE_BYTES_MAX), "é".repeat(VALUE_BYTES_MAX / 2 + 1), "x".repeat(VALUE_BYTES_MAX)];
