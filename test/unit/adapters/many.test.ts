@@ -50,7 +50,7 @@ describe.each([
   [
     "getItems",
     (halo: Halo) => unstorage({ halo, cache: true }).getItems(entriesOf("")),
-    entriesOf("old").with(1, { key: "b", value: null }),
+    KEYS.map((key) => ({ key, value: key === "b" ? null : "old" })),
   ],
 ])("%s while the shard of one key is down", (_, read, expected) => {
   const NOT_RETRIED = { ...DOWN, retryable: false };

@@ -31,7 +31,7 @@ export class TestEdge {
   readonly direct = createTestHalo();
   /** By key: the results that operations of a batch get before they succeed. */
   readonly itemFailures = new Map<string, ItemFailure[]>();
-  readonly #failures: Failure[] = [];
+  readonly #failures: (Failure | undefined)[] = [];
 
   readonly fetch: Fetch = async (url, init) => {
     const request = new Request(url, init);
@@ -57,8 +57,8 @@ export class TestEdge {
     return new Response(reply.body instanceof Uint8Array && reply.body.length === 0 ? null : reply.body, reply);
   };
 
-  /** Failures of the next requests, one for each. */
-  failNext(...failures: readonly Failure[]): void {
+  /** Failures of the next requests, one for each. Undefined lets that request succeed. */
+  failNext(...failures: readonly (Failure | undefined)[]): void {
     this.#failures.push(...failures);
   }
 
