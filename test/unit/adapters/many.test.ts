@@ -16,8 +16,11 @@ afterEach(() => void vi.useRealTimers());
 const BATCH = "POST /v1/batch";
 const FULL = { status: 507, problem: "storage-full" };
 const DOWN = { status: 503, problem: "unavailable" };
+const UNKNOWN = { status: 504, problem: "unknown-outcome" };
+const FORBIDDEN = { status: 403, problem: "forbidden" };
 const THROWS = { onUnavailable: "throw" } as const;
 const KEYS = ["a", "b", "c"];
+const always = <T>(failure: T) => Array.from({ length: 100 }, () => failure);
 const entriesOf = (value: string, keys = KEYS) => keys.map((key) => ({ key, value }));
 
 /** All of KEYS have the value "old". */
@@ -64,7 +67,7 @@ describe.each([
 
   test("still rejects with the caller's own error", async () => {
     const { edge, halo } = await setUp();
-    edge.itemFailures.set("a", [NOT_RETRIED]).set("b", [{ status: 403, problem: "forbidden" }]);
+    edge.itemFailures.set("a", [NOT_RETRIED]).set("b", [FORBIDDEN]);
     await expect(read(halo)).rejects.toMatchObject({ slug: "forbidden" });
   });
 
@@ -83,12 +86,33 @@ test("getMany finds the other keys if the single read of a large value meets an 
   expect([await keyv.getMany(KEYS), onError.mock.calls.length]).toEqual([["old", undefined, "old"], 1]);
 });
 
-test("deleteMany does not hide an unknown outcome behind a later refusal", async () => {
-  const { edge, keyv } = await setUp({ deadlineMs: 1_000 });
+describe.each([
+  ["deleteMany", (halo: Halo) => new KeyvHalo(halo).deleteMany(KEYS), {}],
+  ["a store's setMany", (halo: Halo) => new KeyvHalo(halo).setMany(entriesOf("new")), THROWS],
+  ["a store's setItems", (halo: Halo) => unstorage({ halo }).setItems(entriesOf("new")), {}],
+])("%s", (_, write, options) => {
+  test.for([
+    ["unknown-outcome", UNKNOWN, DOWN],
+    ["unknown-outcome", DOWN, UNKNOWN],
+    ["unknown-outcome", FULL, UNKNOWN],
+    ["forbidden", UNKNOWN, FORBIDDEN],
+    ["storage-full", FULL, DOWN],
+  ] as const)("rejects with %s if two keys fail with %j and %j", async ([slug, first, second]) => {
+    const { edge, halo } = await setUp({ ...options, deadlineMs: 1_000 });
+    vi.useFakeTimers();
+    edge.itemFailures.set("a", always(first)).set("b", always(second));
+    expect((await timed<unknown>(write(halo))).result).toMatchObject({ slug });
+  });
+});
+
+test("a refusal in the batch does not hide the unknown outcome of a value that is sent by itself", async () => {
+  const { edge, keyv } = await setUp({ ...THROWS, deadlineMs: 1_000 });
   vi.useFakeTimers();
-  const always = (failure: typeof DOWN) => Array.from({ length: 100 }, () => failure);
-  edge.itemFailures.set("a", always({ status: 504, problem: "unknown-outcome" })).set("b", always(DOWN));
-  expect((await timed(keyv.deleteMany(KEYS))).result).toMatchObject({ slug: "unknown-outcome" });
+  edge.itemFailures.set("a", [FULL]);
+  // The batch is answered, and the replies after it are lost.
+  edge.failNext(undefined, ...always("lost" as const));
+  const written = keyv.setMany([...entriesOf("new", ["a"]), ...entriesOf("x".repeat(VALUE_BYTES_MAX + 1), ["b"])]);
+  expect([(await timed(written)).result, edge.requests[0]]).toMatchObject([{ slug: "unknown-outcome" }, BATCH]);
 });
 
 test("only a value with more bytes than a batch takes is sent by itself, and it is evictable too", async () => {
@@ -138,7 +162,7 @@ test("a store keeps the earlier value of a refused key, and rejects with that ke
 
 test("a cache rejects with an error of its caller, even if an earlier key has found no space", async () => {
   const { edge, keyv, stored } = await setUp();
-  edge.itemFailures.set("a", [FULL]).set("b", [{ status: 403, problem: "forbidden" }]);
+  edge.itemFailures.set("a", [FULL]).set("b", [FORBIDDEN]);
   await expect(keyv.setMany(entriesOf("new"))).rejects.toMatchObject({ slug: "forbidden" });
   expect(await stored()).toEqual([undefined, "old", "new"]);
 });
@@ -163,6 +187,18 @@ test("a cache stores the key of a shard that was down in the background", async 
   expect((await timed(keyv.setMany(entriesOf("new")))).result).toEqual([true, false, true]);
   await pass(10_000);
   expect(await stored()).toEqual(["new", "new", "new"]);
+});
+
+test.for([
+  ["stores the new value", [FULL, DOWN], "new"],
+  ["deletes the earlier value", [FULL, DOWN, FULL], undefined],
+] as const)("a cache %s in the background if a shard goes down after its refusal", async ([, failures, expected]) => {
+  vi.useFakeTimers();
+  const { edge, keyv, stored } = await setUp();
+  edge.itemFailures.set("b", [...failures]);
+  expect((await timed(keyv.setMany(entriesOf("new")))).result).toEqual([true, false, true]);
+  await pass(10_000);
+  expect(await stored()).toEqual(["new", expected, "new"]);
 });
 
 test.for([
