@@ -105,6 +105,14 @@ describe.each([
   });
 });
 
+test("a cache reports the unknown outcome of one key instead of the refusal of another", async () => {
+  const { edge, keyv, onError } = await setUp({ deadlineMs: 1_000 });
+  vi.useFakeTimers();
+  edge.itemFailures.set("a", [FULL]).set("b", always(UNKNOWN));
+  expect((await timed(keyv.setMany(entriesOf("new")))).result).toEqual([false, false, true]);
+  expect(onError.mock.calls).toEqual([[expect.objectContaining({ slug: "unknown-outcome" })]]);
+});
+
 test("a refusal in the batch does not hide the unknown outcome of a value that is sent by itself", async () => {
   const { edge, keyv } = await setUp({ ...THROWS, deadlineMs: 1_000 });
   vi.useFakeTimers();
