@@ -44,7 +44,7 @@ export function ageing(world: SwarmConfig, random: SeededRandom): SwarmConfig {
   };
 }
 
-/** After these leaps every dead row is gone: they take more than twice the grace of an upload, in steps that are shorter than it. */
+/** After these leaps every dead row but a marker is gone: they take more than twice the grace of an upload, in steps that are shorter than it. */
 const TIDY_LEAPS = 7;
 const TIDY_LEAP_MS = 4 * MINUTE_MS;
 /** Clients send requests for this long after each leap: a group that sleeps sweeps nothing. */
@@ -54,16 +54,25 @@ const TIDY_PROBE_MS = 100;
 /** Reports rows that expired or lost their value and are still stored. `probe` reads from every shard, and writes nothing. */
 export async function demandTidiness(world: World, probe: () => void, report: Report): Promise<void> {
   const { loop, checks, directory } = world;
-  for (let leap = 0; leap < TIDY_LEAPS; leap++) {
+  const leap = async (): Promise<void> => {
     loop.skip(TIDY_LEAP_MS);
     for (let ms = 0; ms < TIDY_MS; ms += TIDY_PROBE_MS) {
       probe();
       await loop.run(loop.nowMs + TIDY_PROBE_MS);
     }
-  }
-  for (const { shard } of directory.shards) {
+  };
+  const deadRowsOf = (shard: number): readonly string[] => {
     const truth = checks.truthOf(shard);
-    const dead = truth.model.deadRows(truth.stampAt(truth.lastIndex) - MINUTE_MS);
+    return truth.model.deadRows(truth.stampAt(truth.lastIndex) - MINUTE_MS);
+  };
+  for (let leaps = 0; leaps < TIDY_LEAPS; leaps++) await leap();
+  // A marker can go one pass later than its part. So the shards get one more leap if only markers are left.
+  const areMarkers = directory.shards.flatMap(({ shard }) =>
+    deadRowsOf(shard).map((key) => checks.truthOf(shard).model.isMarker(key)),
+  );
+  if (areMarkers.length > 0 && !areMarkers.includes(false)) await leap();
+  for (const { shard } of directory.shards) {
+    const dead = deadRowsOf(shard);
     if (dead.length > 0) report(`shard ${shard} still has ${dead.length} dead rows: ${dead.slice(0, 5).join(", ")}`);
   }
 }

@@ -107,6 +107,11 @@ export class LogModel {
     return shardMetadata.every((mark) => this.#logged.has(mark));
   }
 
+  /** Whether the row is the marker of an orphan, which is an empty part (durable/shard/maintenance/orphans.ts). */
+  isMarker(key: string): boolean {
+    return parsePartKey(key) !== undefined && this.#model.rows.get(key)?.value.length === 0;
+  }
+
   /** Keys of rows that no read can return any more: expired, purged, or parts that belong to no value. */
   deadRows(nowMs: number): readonly string[] {
     return [...this.#model.rows.keys()].filter((key) => {
