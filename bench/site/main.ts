@@ -54,9 +54,9 @@ export const site = command("site", OPTIONS, async (options) => {
   writeJson(json, measured);
   if (record) recordSite(measured);
   const verdicts = names.flatMap((name) =>
-    PARTS[name].goals.flatMap(({ id, title, most, of }) => {
+    PARTS[name].goals.flatMap(({ id, title, most, of, whyMissed }) => {
       const part: Part = PARTS[name];
-      const goal = noisy(target(`${name}.${id}`, `${part.title}: ${title}`, { most }, ""));
+      const goal = noisy(target(`${name}.${id}`, `${part.title}: ${title}`, { most }, "", whyMissed));
       return judge([goal], { [goal.id]: found(of(measured[name])) });
     }),
   );

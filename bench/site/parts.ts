@@ -30,6 +30,8 @@ interface Goal {
   readonly title: string;
   readonly most: number;
   readonly of: (runs: readonly Figures[]) => number;
+  /** As in `Target`. */
+  readonly whyMissed?: string;
 }
 
 export interface Part extends Scenario {
@@ -188,6 +190,11 @@ export const PARTS = {
     ...BUSY,
     title: "the page is purged, and its values load for 5 s",
     cause: slowDownSource,
+    goals: RECOVERS.map((goal) => ({
+      ...goal,
+      whyMissed:
+        "In one run of six, the overloaded shard grants the page's lease to a call whose edge has given up. All visitors then wait 30 s for that lease to expire.",
+    })),
   },
   shop: {
     ...SHOP,
